@@ -109,7 +109,7 @@ impl DetachJob {
         let mut saved = env.now();
         while !span.is_empty() {
             let txn = client.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
-            let is_dropped = txn.get(txn.snapshot(), &[dropped_key(storage, None)], None).await?[0].is_some();
+            let is_dropped = txn.reads().get(txn.snapshot(), &[dropped_key(storage, None)], None).await?[0].is_some();
             let link = txn.link(storage).await?;
             let Some(link) = link.filter(|link| !link.is_detached && !is_dropped) else { return Ok(false) };
             if env.now().since(saved) >= CHECKPOINT_INTERVAL {

@@ -109,7 +109,7 @@ impl Jobs {
         if new.subject.is_some() {
             // The lock keeps other jobs from being created. A tracked scan would conflict with every renewal of a lease.
             let active = ScanSpec { untracked: true, ..ScanSpec::new(txn.snapshot(), Index::Active.span()) };
-            for row in txn.scan_to_end(active).await? {
+            for row in txn.reads().scan_to_end(active).await? {
                 let job: Job = decode(row.value)?;
                 if job.kind == new.kind && job.subject == new.subject {
                     return Ok(job);
@@ -117,8 +117,8 @@ impl Jobs {
             }
         }
         let id = last.unwrap_or(0) + 1;
-        txn.put(Index::LastId.key(0), Some(id.encode_to_vec().into()), false)?;
-        txn.put(Index::Details.key(id), Some(new.details.clone()), false)?;
+        txn.writes().put(Index::LastId.key(0), Some(id.encode_to_vec().into()), false)?;
+        txn.writes().put(Index::Details.key(id), Some(new.details.clone()), false)?;
         if id > HISTORY_MAX {
             delete_finished(&txn, id - HISTORY_MAX).await?;
         }
@@ -138,7 +138,7 @@ impl Jobs {
 
     async fn try_get(&self, id: u64) -> SqlResult<Job> {
         let txn = self.begin_read().await?;
-        let rows = txn.get(txn.snapshot(), &[Index::Active.key(id), Index::Finished.key(id)], None).await?;
+        let rows = txn.reads().get(txn.snapshot(), &[Index::Active.key(id), Index::Finished.key(id)], None).await?;
         txn.commit().await?;
         let missing = || SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("job {id} does not exist"));
         decode(rows.into_iter().flatten().next().ok_or_else(missing)?)
@@ -159,7 +159,8 @@ impl Jobs {
 
     async fn read(&self, span: Span) -> SqlResult<(Vec<Job>, u64)> {
         let txn = self.begin_read().await?;
-        let jobs = txn.scan_span(span).await?.into_iter().map(|row| decode(row.value)).collect::<SqlResult<_>>()?;
+        let jobs =
+            txn.reads().scan_span(span).await?.into_iter().map(|row| decode(row.value)).collect::<SqlResult<_>>()?;
         Ok((jobs, txn.commit().await?.unix_ms()))
     }
 
@@ -193,7 +194,7 @@ impl Jobs {
             if lock(&update.txn, Index::Details.key(id)).await?.as_ref() != Some(old) {
                 return Err(SqlError::new(sqlstate::OBJECT_IN_USE, format!("job {id} was altered concurrently")));
             }
-            update.txn.put(Index::Details.key(id), Some(new.clone()), true)?;
+            update.txn.writes().put(Index::Details.key(id), Some(new.clone()), true)?;
             change(&mut update.job);
             // The lease ends but keeps its expiry, so the runner has noticed before another one begins.
             update.job.epoch += 1;
@@ -205,7 +206,7 @@ impl Jobs {
     /// The latest arguments of jobs, with the changes of the caller's transaction. `None` for a job that has finished.
     pub async fn details_in(txn: &Transaction, ids: &[u64]) -> SqlResult<Vec<Option<Bytes>>> {
         let keys: Vec<Key> = ids.iter().map(|id| Index::Details.key(*id)).collect();
-        Ok(txn.get_latest(txn.snapshot(), &keys, None).await?)
+        Ok(txn.reads().get_latest(txn.snapshot(), &keys, None).await?)
     }
 
     /// Like [`Jobs::replace_details`], in the caller's transaction. `change` gets the latest arguments, and returns the new ones.
@@ -216,10 +217,10 @@ impl Jobs {
         change: impl FnOnce(&mut Job, Bytes) -> SqlResult<Bytes>,
     ) -> SqlResult<()> {
         let keys = [Index::Active.key(id), Index::Details.key(id)];
-        let mut rows = txn.get_latest(txn.snapshot(), &keys, Some(LOCK)).await?.into_iter().flatten();
+        let mut rows = txn.reads().get_latest(txn.snapshot(), &keys, Some(LOCK)).await?.into_iter().flatten();
         let (Some(row), Some(details)) = (rows.next(), rows.next()) else { return Ok(()) };
         let mut job: Job = decode(row)?;
-        txn.put(Index::Details.key(id), Some(change(&mut job, details)?), true)?;
+        txn.writes().put(Index::Details.key(id), Some(change(&mut job, details)?), true)?;
         job.epoch += 1;
         write(txn, &job)
     }
@@ -253,7 +254,11 @@ impl Jobs {
         let Some(job) = job.filter(|job| job.needs_attention) else {
             return Ok(false);
         };
-        txn.put(Index::Finished.key(id), Some(Job { needs_attention: false, ..job }.encode_to_vec().into()), false)?;
+        txn.writes().put(
+            Index::Finished.key(id),
+            Some(Job { needs_attention: false, ..job }.encode_to_vec().into()),
+            false,
+        )?;
         txn.commit().await?;
         Ok(true)
     }
@@ -327,7 +332,7 @@ impl Jobs {
     /// Reads a job in a SERIALIZABLE transaction, and fails unless the lease is valid. The transaction's writes are then
     /// ordered before any later change of the job, so a deposed runner cannot overwrite its successor's work.
     pub async fn fence(&self, txn: &Transaction, lease: Lease) -> SqlResult<Job> {
-        let row = txn.get(txn.snapshot(), &[Index::Active.key(lease.job)], None).await?.pop().flatten();
+        let row = txn.reads().get(txn.snapshot(), &[Index::Active.key(lease.job)], None).await?.pop().flatten();
         match row.map(decode::<Job>).transpose()?.filter(|job| job.epoch == lease.epoch) {
             Some(job) => Ok(job),
             None => Err(self.lease_lost(lease).await),
@@ -336,7 +341,8 @@ impl Jobs {
 
     /// Like [`Jobs::fence`], but renewals of the lease wait for the transaction instead of failing it. Call it last.
     pub async fn lock_in(&self, txn: &Transaction, lease: Lease) -> SqlResult<Job> {
-        let row = txn.get_latest(txn.snapshot(), &[Index::Active.key(lease.job)], Some(LOCK)).await?.pop().flatten();
+        let row =
+            txn.reads().get_latest(txn.snapshot(), &[Index::Active.key(lease.job)], Some(LOCK)).await?.pop().flatten();
         match row.map(decode::<Job>).transpose()?.filter(|job| job.epoch == lease.epoch) {
             Some(job) => Ok(job),
             None => Err(self.lease_lost(lease).await),
@@ -346,15 +352,15 @@ impl Jobs {
     /// Creates paused jobs in the caller's transaction, and returns their ids. No other job can be created until it ends.
     /// It does not look for jobs with the same subjects.
     pub async fn create_paused_in(txn: &Transaction, jobs: &[NewJob]) -> SqlResult<RangeInclusive<u64>> {
-        let last = txn.get_latest(txn.snapshot(), &[Index::LastId.key(0)], Some(LOCK)).await?.pop().flatten();
+        let last = txn.reads().get_latest(txn.snapshot(), &[Index::LastId.key(0)], Some(LOCK)).await?.pop().flatten();
         let last = last.map(decode::<u64>).transpose()?.unwrap_or(0);
         let ids = last + 1..=last + jobs.len() as u64;
         for (id, new) in ids.clone().zip(jobs) {
             let job = Job { state: JobState::Paused.into(), ..first_record(txn, id, new) };
-            txn.put(Index::Active.key(id), Some(job.encode_to_vec().into()), false)?;
-            txn.put(Index::Details.key(id), Some(new.details.clone()), false)?;
+            txn.writes().put(Index::Active.key(id), Some(job.encode_to_vec().into()), false)?;
+            txn.writes().put(Index::Details.key(id), Some(new.details.clone()), false)?;
         }
-        txn.put(Index::LastId.key(0), Some(ids.end().encode_to_vec().into()), false)?;
+        txn.writes().put(Index::LastId.key(0), Some(ids.end().encode_to_vec().into()), false)?;
         Ok(ids)
     }
 
@@ -447,22 +453,22 @@ impl JobUpdate {
 fn write(txn: &Transaction, job: &Job) -> SqlResult<()> {
     let row = Some(job.encode_to_vec().into());
     if job.is_finished() {
-        txn.put(Index::Active.key(job.id), None, true)?;
-        txn.put(Index::Details.key(job.id), None, true)?;
-        txn.put(Index::Finished.key(job.id), row, false)?;
+        txn.writes().put(Index::Active.key(job.id), None, true)?;
+        txn.writes().put(Index::Details.key(job.id), None, true)?;
+        txn.writes().put(Index::Finished.key(job.id), row, false)?;
     } else {
-        txn.put(Index::Active.key(job.id), row, false)?;
+        txn.writes().put(Index::Active.key(job.id), row, false)?;
     }
     Ok(())
 }
 
 /// Deletes the finished jobs below an id, except those that health checks report.
 async fn delete_finished(txn: &Transaction, below: u64) -> SqlResult<()> {
-    let rows = txn.scan_span(Span::new(Index::Finished.key(0), Index::Finished.key(below))).await?;
+    let rows = txn.reads().scan_span(Span::new(Index::Finished.key(0), Index::Finished.key(below))).await?;
     let outdated: Vec<Job> = rows.into_iter().map(|row| decode(row.value)).collect::<SqlResult<_>>()?;
     let kept = still_reported(&outdated, txn.timestamp().at.unix_ms());
     for job in outdated.iter().filter(|job| !kept.contains(&job.id)) {
-        txn.put(Index::Finished.key(job.id), None, true)?;
+        txn.writes().put(Index::Finished.key(job.id), None, true)?;
     }
     Ok(())
 }
@@ -487,7 +493,7 @@ fn wrong_state(job: &Job) -> SqlError {
 }
 
 async fn lock(txn: &Transaction, key: Key) -> TxnResult<Option<Bytes>> {
-    Ok(txn.get(txn.snapshot(), &[key], Some(LOCK)).await?.pop().flatten())
+    Ok(txn.reads().get(txn.snapshot(), &[key], Some(LOCK)).await?.pop().flatten())
 }
 
 fn decode<M: Message + Default>(row: Bytes) -> SqlResult<M> {

@@ -46,22 +46,22 @@ impl Transaction {
     }
 
     pub async fn link(&self, storage: TableId) -> TxnResult<Option<Link>> {
-        let row = self.get(self.snapshot(), &[Link::key(storage)], None).await?.pop().flatten();
+        let row = self.reads().get(self.snapshot(), &[Link::key(storage)], None).await?.pop().flatten();
         row.map(|row| Link::from_row(&row).ok_or_else(corrupt)).transpose()
     }
 
     pub fn put_link(&self, link: &Link) -> TxnResult<()> {
         assert!(TableId(link.storage).may_have_base(), "the router looks for the link");
         assert!(!link.bases.is_empty(), "a link has a base");
-        self.put(Link::key(TableId(link.storage)), Some(link.to_row()), false)
+        self.writes().put(Link::key(TableId(link.storage)), Some(link.to_row()), false)
     }
 
     /// Deletes links that were detached at or before `detached_at`.
     pub async fn delete_detached_links(&self, storages: &[TableId], detached_at: Timestamp) -> TxnResult<()> {
-        let row = self.get(self.snapshot(), &[Link::watermark_key()], None).await?.pop().flatten();
+        let row = self.reads().get(self.snapshot(), &[Link::watermark_key()], None).await?.pop().flatten();
         let watermark = row.map(|row| parse_watermark(&row)).transpose()?.unwrap_or_default().max(detached_at);
-        self.put(Link::watermark_key(), Some(watermark.0.to_be_bytes().to_vec().into()), false)?;
-        storages.iter().try_for_each(|storage| self.put(Link::key(*storage), None, true))
+        self.writes().put(Link::watermark_key(), Some(watermark.0.to_be_bytes().to_vec().into()), false)?;
+        storages.iter().try_for_each(|storage| self.writes().put(Link::key(*storage), None, true))
     }
 }
 
@@ -70,7 +70,8 @@ impl TxnClient {
     pub fn links(&self) -> BoxFuture<'_, TxnResult<Links>> {
         Box::pin(async move {
             let txn = self.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
-            let (mut scan, mut links) = (txn.scan(ScanSpec::new(txn.snapshot(), Link::span())), Links::default());
+            let (mut scan, mut links) =
+                (txn.reads().scan(ScanSpec::new(txn.snapshot(), Link::span())), Links::default());
             while !scan.has_ended() {
                 for row in scan.next_page().await? {
                     if row.key == Link::watermark_key() {
@@ -98,7 +99,7 @@ impl TxnClient {
                 return Ok(links);
             }
             let txn = self.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
-            let rows = txn.get(txn.snapshot(), &keys, None).await?;
+            let rows = txn.reads().get(txn.snapshot(), &keys, None).await?;
             txn.commit().await?;
             for row in rows.into_iter().flatten() {
                 let link = Link::from_row(&row).ok_or_else(corrupt)?;

@@ -14,9 +14,9 @@ use rpc::range::{
 use rpc::{KvResult, Network};
 
 use crate::error::unexpected;
-use crate::lease::Lease;
 use crate::load_control::LoadControl;
-use crate::lockers::Lockers;
+use crate::lock::lease::Lease;
+use crate::lock::lockers::Lockers;
 use crate::metrics::Metrics;
 use crate::options::{Isolation, TxnOptions};
 use crate::oracle::{CatalogTimestamp, Oracle};
@@ -113,7 +113,7 @@ impl TxnClient {
     /// Resolves the intents of a decided transaction whose coordinator has died, so that its record can be collected. Returns
     /// false if a range does not respond.
     pub async fn finish_abandoned(&self, txn: TxnId, anchor: &Key, commit_at: Option<Timestamp>) -> bool {
-        crate::resolve::finish_abandoned(&self.shared, txn, anchor, commit_at).await
+        crate::commit::resolve::finish_abandoned(&self.shared, txn, anchor, commit_at).await
     }
 
     pub fn lease(&self) -> &Arc<Lease> {

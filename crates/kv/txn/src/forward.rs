@@ -13,8 +13,10 @@
 //! writes anything, and commits at or below the deadline. So the gateway learns the outcome from the anchor alone, even if the
 //! proxy has died.
 
+pub(crate) mod ids;
+
 use std::collections::BTreeSet;
-use std::ops::{ControlFlow, RangeInclusive};
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -25,7 +27,7 @@ use rpc::forward::{AnchorSpan, AnchorWrite, ForwardRequest, ForwardResponse, Sta
 use rpc::range::{CheckKeysReply, CheckKeysRequest, ExportRequest, RangeBody, RangeReply};
 
 use crate::error::unexpected;
-use crate::forwarded_ids::SpareId;
+use crate::forward::ids::SpareId;
 use crate::unused_timestamp::UnusedId;
 use crate::{
     CatalogTimestamp, Footprint, ReadProtection, Transaction, TxnClient, TxnError, TxnOptions, TxnResult,
@@ -202,23 +204,6 @@ impl TxnClient {
         let txn = self.open(ticket.id, ticket.start.get(), None, options);
         txn.core().state.lock().timestamps.set_commit_deadline(ticket.deadline);
         txn
-    }
-}
-
-impl Transaction {
-    /// The rows that the commit of a forwarded transaction would report. `None` if it must not commit, because it has
-    /// writes but none in its anchor.
-    pub fn writes_in(&self, anchor: &[Span]) -> TxnResult<Option<Vec<WrittenRow>>> {
-        let state = &mut *self.core().state.lock();
-        state.buffer.sort_backlog()?;
-        let (below, mut rows) = (state.commands.advance(), Vec::new());
-        for span in anchor {
-            state.buffer.visit(span, false, below, |written| {
-                rows.push(WrittenRow { key: written.to_key(), value: written.write.value.map(Bytes::copy_from_slice) });
-                ControlFlow::Continue(())
-            })?;
-        }
-        Ok((!rows.is_empty() || state.buffer.is_empty()).then_some(rows))
     }
 }
 

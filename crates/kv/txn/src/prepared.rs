@@ -20,8 +20,8 @@ use rpc::prepared::{KeySpan, PreparedTxn, decision_key, decisions_span, name_key
 use rpc::range::{LockMode, LockSpec, LockWait, RangeBody, RecordOp, ResolveKeys, ResolveRequest, TxnState};
 use tokio::sync::oneshot;
 
-use crate::lock_set::hull;
-use crate::resolve::record;
+use crate::commit::resolve::record;
+use crate::state::lock_set::hull;
 use crate::{Isolation, Transaction, TxnClient, TxnError, TxnOptions, TxnResult};
 
 /// The most attempts to change a row. An attempt fails only if another transaction writes the same name, or a leader is
@@ -95,8 +95,8 @@ impl TxnClient {
                 if found.is_none_or(|found| found.txn != row.txn) && !env::sabotage("decide_prepared_again") {
                     return Ok(false);
                 }
-                txn.put(name_key(&row.name), None, true)?;
-                txn.put(decision_key(row.id()), Some(decided.to_row()), false)?;
+                txn.writes().put(name_key(&row.name), None, true)?;
+                txn.writes().put(decision_key(row.id()), Some(decided.to_row()), false)?;
                 if commits {
                     txn.reserve_positions(row.positions as usize);
                 }
@@ -153,7 +153,7 @@ impl TxnClient {
         }
         let insert = |txn: &Transaction, found: Option<Bytes>| match found {
             Some(_) => Ok(false),
-            None => txn.put(name_key(&row.name), Some(row.to_row()), false).map(|()| true),
+            None => txn.writes().put(name_key(&row.name), Some(row.to_row()), false).map(|()| true),
         };
         self.change_row(name_key(&row.name), &insert).await.map_err(not_in_doubt)?.ok_or(NotPrepared::NameInUse)
     }
@@ -187,8 +187,9 @@ impl TxnClient {
         }
         drop(resolved);
         record(client, txn, &anchor, RecordOp::Conclude { commit_at }).await?;
-        let delete =
-            |txn: &Transaction, found: Option<Bytes>| txn.put(anchor.clone(), None, true).map(|()| found.is_some());
+        let delete = |txn: &Transaction, found: Option<Bytes>| {
+            txn.writes().put(anchor.clone(), None, true).map(|()| found.is_some())
+        };
         self.change_row(anchor.clone(), &delete).await.map(drop)
     }
 
@@ -200,7 +201,7 @@ impl TxnClient {
     /// The rows of a span, each with its timestamp.
     async fn prepared_rows(&self, span: Span, as_of: Option<Timestamp>) -> TxnResult<Vec<(PreparedTxn, Timestamp)>> {
         let txn = self.begin(TxnOptions { read_only: true, as_of, ..TxnOptions::default() }).await?;
-        txn.scan_span(span).await?.iter().map(|row| Ok((PreparedTxn::from_row(&row.value)?, row.at))).collect()
+        txn.reads().scan_span(span).await?.iter().map(|row| Ok((PreparedTxn::from_row(&row.value)?, row.at))).collect()
     }
 
     /// Locks a row in a transaction of its own, and commits that if `change` returns true.
@@ -216,8 +217,12 @@ impl TxnClient {
                 let txn =
                     self.begin(TxnOptions { isolation: Isolation::ReadCommitted, ..TxnOptions::default() }).await?;
                 txn.begin_statement().await?;
-                let found =
-                    txn.get_latest(txn.snapshot(), std::slice::from_ref(&key), Some(lock)).await?.pop().flatten();
+                let found = txn
+                    .reads()
+                    .get_latest(txn.snapshot(), std::slice::from_ref(&key), Some(lock))
+                    .await?
+                    .pop()
+                    .flatten();
                 if change(&txn, found)? { txn.commit().await.map(Some) } else { Ok(None) }
             };
             match attempt.await {

@@ -10,19 +10,19 @@ use keyspace::{Key, Slices, Timestamp, TxnId};
 
 use crate::announcer::ChangeAnnouncer;
 use crate::buffer::Buffer;
-use crate::forwarded_ids::{ReceivedIds, SpareIds};
-use crate::lease::Lease;
+use crate::forward::ids::{ReceivedIds, SpareIds};
 use crate::load_control::LoadControl;
-use crate::lockers::Lockers;
+use crate::lock::lease::Lease;
+use crate::lock::lockers::Lockers;
 use crate::metrics::Metrics;
 use crate::oracle::{CatalogTimestamp, Oracle};
-use crate::own_commits::OwnCommits;
 use crate::placement_guard::GuardSlot;
-use crate::recent_snapshot::RecentSnapshot;
+use crate::read::recent_snapshot::RecentSnapshot;
 use crate::route::Router;
 use crate::scratch::Scratch;
-use crate::slice_demand::SliceDemand;
+use crate::speculation::own_commits::OwnCommits;
 use crate::state::Core;
+use crate::write::slice_demand::SliceDemand;
 use crate::{Conflict, TxnError, TxnResult};
 
 /// The state that all transactions of a node share.

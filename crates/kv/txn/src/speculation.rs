@@ -14,6 +14,7 @@
 //! transaction has had the same results. Whatever else needs a timestamp fails with [`TxnError::NeedsTimestamp`]. If the client
 //! has seen nothing, the transaction is then retried as an ordinary one. An interactive one repeats its reads itself, and goes on.
 
+pub(crate) mod own_commits;
 mod proxy;
 mod read;
 mod replay;
@@ -26,9 +27,10 @@ use futures::future::try_join_all;
 use keyspace::{Key, TableId, Timestamp};
 use rpc::range::{LockWait, SequenceOptions};
 
-use crate::forwarded_ids::SpareId;
-use crate::observations::Observations;
+use self::replay::Replay;
+use crate::forward::ids::SpareId;
 use crate::state::Phase;
+use crate::state::observations::Observations;
 use crate::{
     CatalogTimestamp, ReadProtection, Transaction, TxnClient, TxnError, TxnOptions, TxnResult, UnusedTimestamp,
 };
@@ -113,7 +115,7 @@ impl Transaction {
             let (observed, wait) = observed.expect("speculative reads are noted");
             let timestamp = core.fresh_timestamp().await?;
             core.state.lock().timestamps.move_to(timestamp);
-            self.replay(&observed, wait).await?;
+            Replay(self).run(&observed, wait).await?;
             let state = &mut *core.state.lock();
             // The reads and locks stand for those of all earlier statements, so no restart or rollback may discard them.
             state.reads.begin_statement();

@@ -4,11 +4,19 @@
 //! start and the restart of each statement, and at the commit.
 
 mod commands;
+pub(crate) mod copies;
 mod counters;
 mod dependencies;
+pub(crate) mod inserts;
+pub(crate) mod lock_set;
 mod locker;
+pub(crate) mod observations;
+pub(crate) mod owned;
+pub(crate) mod read_counts;
+pub(crate) mod read_set;
 mod schema;
 mod timestamps;
+pub(crate) mod vacancies;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
@@ -28,14 +36,14 @@ use self::locker::Locker;
 use self::schema::Schema;
 use self::timestamps::Timestamps;
 use crate::buffer::{Buffer, Write};
-use crate::inserts::Inserts;
 use crate::load_control::Slot;
-use crate::lock_set::LockSet;
-use crate::observations::Observations;
 use crate::options::{Modes, TxnOptions};
-use crate::owned::Owned;
-use crate::read_set::ReadSet;
 use crate::shared::Client;
+use crate::state::inserts::Inserts;
+use crate::state::lock_set::LockSet;
+use crate::state::observations::Observations;
+use crate::state::owned::Owned;
+use crate::state::read_set::ReadSet;
 use crate::{CatalogTimestamp, CommandId, Conflict, Isolation, Snapshot, TxnError, TxnResult};
 
 /// The part of a transaction that it shares with its scans and background tasks.
@@ -73,7 +81,7 @@ pub(crate) struct State {
     pub timestamps: Timestamps,
     pub commands: Commands,
     pub buffer: Buffer,
-    /// Spans that no other transaction reads or writes; see [`Transaction::own`](crate::Transaction::own).
+    /// Spans that no other transaction reads or writes; see [`BufferedWrites::own`](crate::BufferedWrites::own).
     pub owned: Owned,
     pub reads: ReadSet,
     /// The reads of a speculative transaction until they are validated. It cannot commit from this node before that.

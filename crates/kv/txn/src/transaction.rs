@@ -1,33 +1,25 @@
-//! An open transaction: its statements, savepoints and buffered writes.
+//! An open transaction: its statements, snapshots and savepoints, and its end.
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use bytes::Bytes;
 use env::{BoxFuture, FastPaths};
-use keyspace::{Key, Span, Timestamp, TxnId};
-use rpc::range::{LockMode, LockSpec, Waits};
+use keyspace::{Key, Timestamp, TxnId};
+use rpc::range::{LockMode, Waits};
 
-use crate::buffer::{OwnPage, Write};
-use crate::owned::AheadRows;
-use crate::read::ReducedRows;
-use crate::read_counts::ReadCounts;
+use crate::lock::release;
 use crate::readers::ReadProtection;
 use crate::registered_snapshot::RegisteredSnapshot;
 use crate::reuse::CoreHandle;
-use crate::scan::{Scan, ScanSpec};
-use crate::snapshot::WrittenBy;
 use crate::state::{Core, Phase};
-use crate::{
-    CatalogTimestamp, CommandId, Conflict, Isolation, SchemaGuard, Snapshot, TxnError, TxnResult, commit, release,
-};
+use crate::{CatalogTimestamp, CommandId, Conflict, Isolation, SchemaGuard, Snapshot, TxnError, TxnResult, commit};
 
 /// A point that [`Transaction::rollback_to`] can return to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Savepoint(pub CommandId);
 
 /// An open transaction. All methods take `&self`, because the operators of a statement share it. Dropping it without a
-/// commit rolls it back in the background.
+/// commit rolls it back in the background. [`Reads`](crate::Reads), [`Locks`](crate::Locks) and
+/// [`BufferedWrites`](crate::BufferedWrites) do its work on rows.
 pub struct Transaction {
     core: CoreHandle,
     protection: Option<ReadProtection>,
@@ -115,20 +107,26 @@ impl Transaction {
         &self.core.fast_paths
     }
 
+    /// A number that this transaction has not returned before, not even in work that was rolled back.
+    pub fn next_serial(&self) -> u64 {
+        self.core().state.lock().counters.next_serial()
+    }
+
+    #[inline]
+    pub fn knobs(&self) -> &env::Knobs {
+        self.core().client.env.knobs()
+    }
+
     pub fn set_schema_guard(&self, guard: Arc<dyn SchemaGuard>) {
         self.core.state.lock().schema.guard = Some(guard);
     }
 
-    /// Changes the options of a transaction that has at most [held](Transaction::hold) locks so far.
+    /// Changes the options of a transaction that has at most [held](crate::Locks::hold) locks so far.
     pub fn set_modes(&self, isolation: Isolation, read_only: bool) {
         let state = self.core.state.lock();
         assert!(state.reads.is_empty() && state.buffer.is_empty(), "the modes are set before any read or write");
         self.core.modes.set(isolation, read_only || self.core.is_anonymous());
         self.core.check_invariants(&state);
-    }
-
-    pub fn set_lock_timeout(&self, timeout: Option<Duration>) {
-        self.core.state.lock().locker.timeout = timeout;
     }
 
     /// Starts a top-level statement with a new command. Under READ COMMITTED every statement but the first also fetches a
@@ -265,18 +263,6 @@ impl Transaction {
         is_current && state.timestamps.is_fresh() && !core.historic
     }
 
-    /// Reports a write to `key` that `snapshot` does not see, as PostgreSQL's `TM_SelfModified` does. It sends no request.
-    pub fn written_since(&self, snapshot: Snapshot, key: &Key) -> TxnResult<Option<WrittenBy>> {
-        let author = self.core.state.lock().buffer.first_author_since(key, snapshot.command)?;
-        Ok(author
-            .map(|author| if author == snapshot.command { WrittenBy::ThisCommand } else { WrittenBy::LaterCommand }))
-    }
-
-    /// The first command of this transaction that wrote `key`. It sends no request.
-    pub fn first_writer(&self, key: &Key) -> TxnResult<Option<CommandId>> {
-        self.core.state.lock().buffer.first_author_since(key, CommandId::FIRST)
-    }
-
     /// Puts the commit timestamp a further `count` above those of all earlier commits, so that logical replication can
     /// number the changes in between. It costs nothing while the total is below [`Timestamp::SPACING`].
     pub fn reserve_positions(&self, count: usize) {
@@ -286,165 +272,6 @@ impl Transaction {
     /// Starts a new command, so that the next [`Transaction::snapshot`] sees all writes so far.
     pub fn next_command(&self) -> CommandId {
         self.core.state.lock().commands.advance()
-    }
-
-    /// Reads the values of `keys`, with one request per range. `lock` also locks the keys that exist, or with
-    /// [`LockSpec::absent_too`] all of them.
-    pub async fn get(&self, snapshot: Snapshot, keys: &[Key], lock: Option<LockSpec>) -> TxnResult<Vec<Option<Bytes>>> {
-        self.core.get_many(snapshot, keys, lock, false).await
-    }
-
-    /// Like [`Transaction::get`] without a lock, but the ranges may run a plan fragment over the rows instead of sending them.
-    ///
-    /// Each request begins with a further get that carries the fragment, and whose row is the result. A node of the previous
-    /// release finds no row for that get, and sends all others.
-    pub async fn get_reduced(&self, snapshot: Snapshot, keys: &[Key], fragment: &Bytes) -> TxnResult<ReducedRows> {
-        self.core.get_reduced(snapshot, keys, fragment).await
-    }
-
-    /// Like [`Transaction::get`] for a constraint check: it reads the latest committed versions, and `snapshot` only selects
-    /// the own writes. The keys do not enter the read set, and the transaction commits above what it saw (rules 20 and 21).
-    pub async fn get_latest(
-        &self,
-        snapshot: Snapshot,
-        keys: &[Key],
-        lock: Option<LockSpec>,
-    ) -> TxnResult<Vec<Option<Bytes>>> {
-        self.core.get_many(snapshot, keys, lock, true).await
-    }
-
-    /// The transaction that wrote each row, or `None` where `snapshot` sees no row.
-    pub async fn row_writers(&self, snapshot: Snapshot, keys: &[Key]) -> TxnResult<Vec<Option<TxnId>>> {
-        self.core.writers(snapshot, keys).await
-    }
-
-    /// Opens a scan, which merges the transaction's own writes into the rows of the ranges.
-    pub fn scan(&self, spec: ScanSpec) -> Scan {
-        Scan::new(self.core.clone(), spec)
-    }
-
-    /// True if `snapshot` may see own writes in `span`. False positives are possible.
-    pub fn has_own_writes(&self, snapshot: Snapshot, span: &Span) -> bool {
-        self.core.state.lock().buffer.may_show(span, snapshot.command)
-    }
-
-    /// True if the command `since` or a later one may have written in `span`. False positives are possible.
-    pub fn may_have_writes_since(&self, since: CommandId, span: &Span) -> bool {
-        self.core.state.lock().buffer.may_have_writes_since(span, since)
-    }
-
-    /// The newest values of the keys in `span` that the command `since` or a later one wrote. It examines up to `keys_max` keys.
-    pub fn writes_since(&self, since: CommandId, span: &Span, keys_max: usize) -> TxnResult<OwnPage> {
-        self.core.state.lock().buffer.page_since(span, since, keys_max)
-    }
-
-    /// Like [`Transaction::writes_since`] for one key. Calls in key order read each spilled block once. `Some(None)` is
-    /// a deletion.
-    pub fn write_since(&self, since: CommandId, key: &[u8]) -> TxnResult<Option<Option<Bytes>>> {
-        let state = self.core.state.lock();
-        if state.buffer.first_author_since(key, since)?.is_none() {
-            return Ok(None);
-        }
-        state.buffer.get(key, CommandId::MAX)
-    }
-
-    /// The buffered writes in `span` that the snapshot sees, as [`keyspace::PackedWrite`]s for a range to merge with its rows. `None`
-    /// if they exceed `bytes_max`, or if the ranges are not asked for the span.
-    pub fn own_writes(
-        &self,
-        snapshot: Snapshot,
-        span: &Span,
-        bytes_max: usize,
-    ) -> TxnResult<Option<keyspace::BlockBuilder>> {
-        let state = &mut *self.core.state.lock();
-        if state.owned.contains_span(span) {
-            return Ok(None);
-        }
-        state.buffer.packed(span, snapshot.command, bytes_max)
-    }
-
-    /// Makes the commit fail, at every isolation level, if another transaction writes to `span` above the top-level
-    /// statement's timestamp. For schema changes that read rows, such as an index backfill. A rollback to an earlier
-    /// savepoint removes the pin, except under SERIALIZABLE, where it counts as a read.
-    pub fn pin(&self, span: Span) {
-        let state = &mut *self.core.state.lock();
-        // The only other writers of an owned span are the transactions that write it ahead for this commit.
-        if !state.owned.contains_span(&span) {
-            state.reads.keep_provisional();
-            if self.core.modes.isolation() == Isolation::Serializable {
-                state.reads.add_span(span.clone());
-            }
-            state.dependencies.pin(state.commands.current(), state.timestamps.read().at, span);
-        }
-    }
-
-    /// Declares that no other transaction can know of `span` before this one commits, as for a new table or index. Reads
-    /// and locks in the span are then served from the write buffer, without a request.
-    ///
-    /// With `ahead`, the commit may write the span first, in separate transactions.
-    pub fn own(&self, span: Span, ahead: Option<AheadRows>) {
-        self.core.state.lock().owned.add(span, ahead);
-    }
-
-    /// Makes the commit write an owned span even if the transaction drops it, because its history will be read.
-    pub fn keep(&self, span: Span) {
-        self.core.state.lock().owned.kept.insert(span.start);
-    }
-
-    pub fn owns(&self, span: &Span) -> bool {
-        self.core.state.lock().owned.contains_span(span)
-    }
-
-    /// Buffers a write of the current command; `None` deletes. `changes_key` is true if the row is deleted or a column of
-    /// one of its keys changes (rule 20).
-    pub fn put(&self, key: Key, value: Option<Bytes>, changes_key: bool) -> TxnResult<()> {
-        self.buffer(key, Write { value, changes_key, must_be_absent: false }, None)
-    }
-
-    /// Buffers a write without reading the key. The commit fails with `KeyExists` if the key has a live version.
-    pub fn put_new(&self, key: Key, value: Bytes) -> TxnResult<()> {
-        assert!(!self.may_inherit(&key), "a commit does not see inherited rows");
-        self.buffer(key, Write { value: Some(value), changes_key: false, must_be_absent: true }, None)
-    }
-
-    /// [`Transaction::put`] by the statement that has `snapshot`, for a key that [`Transaction::written_since`] is asked about.
-    pub fn put_as(&self, snapshot: Snapshot, key: Key, value: Option<Bytes>, changes_key: bool) -> TxnResult<()> {
-        self.buffer(key, Write { value, changes_key, must_be_absent: false }, Some(snapshot.command))
-    }
-
-    fn buffer(&self, key: Key, write: Write, author: Option<CommandId>) -> TxnResult<()> {
-        if self.core.modes.is_read_only() {
-            return Err(TxnError::ReadOnly);
-        }
-        let state = &mut *self.core.state.lock();
-        let runs = state.buffer.runs();
-        state.put(key, write, author)?;
-        if state.buffer.runs() > runs {
-            self.core.client.metrics.buffer_spills.inc();
-        }
-        Ok(())
-    }
-
-    /// Buffers all writes of the transaction at once. `rows` are in key order.
-    pub(crate) fn put_all(&self, rows: Vec<(Key, Write)>) -> TxnResult<()> {
-        let state = &mut *self.core.state.lock();
-        state.buffer.fill(rows, state.commands.current())
-    }
-
-    /// The number of writes so far, including those that were replaced or rolled back.
-    pub fn write_count(&self) -> usize {
-        self.core.state.lock().buffer.write_count
-    }
-
-    /// The memory that the buffered writes take, in bytes.
-    pub fn buffered_bytes(&self) -> usize {
-        self.core.state.lock().buffer.bytes()
-    }
-
-    /// An estimate of what a commit stores, in bytes. It includes the writes that were spilled.
-    pub fn commit_bytes(&self) -> usize {
-        let buffer = &self.core.state.lock().buffer;
-        buffer.bytes() + buffer.spilled_bytes()
     }
 
     /// Creates a savepoint, between statements or inside one. It sends no request.
@@ -491,7 +318,7 @@ impl Transaction {
             release::abandoned_waits(&self.core).await?;
             for (key, mode) in kept {
                 // A downgrade needs a lock that includes the mode, and SHARE does not include ROW EXCLUSIVE.
-                if undone.changes(&key) && self.try_hold(&key, mode).await {
+                if undone.changes(&key) && self.locks().try_hold(&key, mode).await {
                     undone.keep_at_least(&key, mode);
                 }
             }
@@ -508,67 +335,12 @@ impl Transaction {
         (state.counters.waits, state.counters.restarts)
     }
 
-    /// The cost of all reads so far.
-    pub fn reads_sent(&self) -> ReadCounts {
-        self.core.state.lock().counters.reads_sent
-    }
-
-    /// Under SERIALIZABLE, fails with `Serialization` if the read set has changed by now. Call it before reporting a
-    /// constraint violation, which may contradict what the transaction has read.
-    pub async fn check_reads(&self) -> TxnResult<()> {
-        if self.core.modes.isolation() != Isolation::Serializable {
-            return Ok(());
-        }
-        self.forbid_speculation()?;
-        let now = self.core.client.fresh().await?;
-        self.core.refresh(now.at).await
-    }
-
-    /// Releases one lock early. Only for a transaction that holds locks on behalf of a session and writes nothing.
-    pub fn release_lock<'a>(&'a self, key: &'a Key) -> BoxFuture<'a, TxnResult<()>> {
-        Box::pin(async move {
-            self.core.state.lock().locks.forget(key);
-            self.core.state.lock().locker.forget_unvalidated(key);
-            release::keys(&self.core.client, self.core.id, vec![key.clone()]).await
-        })
-    }
-
     /// True if a constraint check may have seen versions that later statements will not see.
     pub fn has_checked_above_snapshot(&self) -> bool {
         self.core.modes.isolation() != Isolation::ReadCommitted && {
             let state = self.core.state.lock();
             state.timestamps.commit_floor() > state.timestamps.read().at
         }
-    }
-
-    /// True if a constraint check has locked `key`, which may have a version above the read timestamp. It sends no request.
-    pub fn is_locked_above_snapshot(&self, key: &Key) -> bool {
-        let state = self.core.state.lock();
-        let lock = state.locks.write_lock(key);
-        lock.table.is_some_and(|(_, seen)| seen > state.timestamps.read().at) && lock.seen_latest.is_none()
-    }
-
-    /// Those of `keys` that the transaction has not locked.
-    pub fn unlocked_among(&self, keys: &[Key]) -> Vec<Key> {
-        let state = self.core.state.lock();
-        keys.iter().filter(|key| !state.locks.holds(key)).cloned().collect()
-    }
-
-    /// Releases locks that were taken only to wait for their holders. `keys` are in key order, and come from a call of
-    /// [`Transaction::unlocked_among`] just before they were requested. Nothing may have been written under those locks.
-    pub fn release_awaited(&self, mut keys: Vec<Key>) -> BoxFuture<'_, TxnResult<()>> {
-        Box::pin(async move {
-            {
-                let state = &mut *self.core.state.lock();
-                keys.retain(|key| state.locks.holds(key));
-                if keys.is_empty() {
-                    return Ok(());
-                }
-                keys.iter().for_each(|key| state.locks.forget(key));
-                state.locker.note_release(&state.locks);
-            }
-            release::keys(&self.core.client, self.core.id, keys).await
-        })
     }
 
     /// Marks the transaction as a catalog change. Its commit notifies the oracle first (rule 31) and sets `version_key` to
@@ -610,11 +382,6 @@ impl Transaction {
         self.core.state.lock().phase = Phase::Over;
         self.core.client.metrics.rollbacks.inc();
         env::urgent(release::all(&self.core)).await;
-    }
-
-    /// The locks that the transaction holds, each with the strongest mode requested.
-    pub fn locks(&self) -> Vec<(Key, LockMode)> {
-        self.core.state.lock().locks.list()
     }
 }
 

@@ -15,11 +15,11 @@ fn key(text: &str) -> Key {
 
 async fn get(txn: &Transaction, name: &str, lock: Option<LockMode>) -> TxnResult<Option<Bytes>> {
     let lock = lock.map(|mode| LockSpec { mode, wait: LockWait::Block { timeout: None }, absent_too: false });
-    Ok(txn.get(txn.snapshot(), &[key(name)], lock).await?.remove(0))
+    Ok(txn.reads().get(txn.snapshot(), &[key(name)], lock).await?.remove(0))
 }
 
 fn put(txn: &Transaction, name: &str, value: &str) {
-    txn.put(key(name), Some(Bytes::copy_from_slice(value.as_bytes())), false).unwrap();
+    txn.writes().put(key(name), Some(Bytes::copy_from_slice(value.as_bytes())), false).unwrap();
 }
 
 fn number(value: &Bytes) -> i64 {
@@ -32,7 +32,7 @@ async fn a_pin_holds_although_the_span_was_not_read() {
         let cluster = Cluster::start(kv_cluster::env(), 1, ["m"].map(key)).await;
         let client = cluster.gateway();
         let builder = client.begin(TxnOptions { isolation, ..TxnOptions::default() }).await.unwrap();
-        builder.pin(Span::new(key("a"), key("c")));
+        builder.reads().pin(Span::new(key("a"), key("c")));
         put(&builder, "x", "1");
         let writer = client.begin(TxnOptions::default()).await.unwrap();
         put(&writer, "b", "1");
@@ -67,7 +67,7 @@ async fn transfers_keep_the_sum() {
             task.await.unwrap();
         }
         let check = client.begin(TxnOptions::default()).await.unwrap();
-        let rows = check.scan_to_end(everything(&check, true)).await.unwrap();
+        let rows = check.reads().scan_to_end(everything(&check, true)).await.unwrap();
         let sum: i64 = rows.iter().map(|row| number(&row.value)).sum();
         assert_eq!(sum, 700, "{isolation:?}");
         tokio::time::sleep(Duration::from_secs(1)).await;
@@ -128,7 +128,7 @@ async fn a_refresh_covers_the_tracked_rest_of_a_scan() {
         let client = Cluster::start(kv_cluster::env(), 1, [key("m")]).await.gateway();
         let one = client.begin(TxnOptions::default()).await.unwrap();
         let two = client.begin(TxnOptions::default()).await.unwrap();
-        let scan = one.scan(ScanSpec::new(one.snapshot(), Span::new(key("a"), key("c"))));
+        let scan = one.reads().scan(ScanSpec::new(one.snapshot(), Span::new(key("a"), key("c"))));
         if is_tracked {
             scan.track_rest();
         }
@@ -161,7 +161,7 @@ async fn historical_reads_use_the_local_follower() {
     for (seconds, expected) in [(3, Some("old")), (1, None)] {
         let txn = client.begin(as_of(seconds)).await.unwrap();
         assert_eq!(get(&txn, "k", None).await.unwrap(), expected.map(Bytes::from));
-        let rows = txn.scan(everything(&txn, false)).next_page().await.unwrap();
+        let rows = txn.reads().scan(everything(&txn, false)).next_page().await.unwrap();
         assert_eq!(rows.len(), usize::from(expected.is_some()));
     }
     // A recent timestamp, at which writers may still commit, needs the leader.
@@ -233,9 +233,9 @@ async fn rows_have_writers() {
     }
     let txn = client.begin(TxnOptions::default()).await.unwrap();
     put(&txn, "b", "2");
-    txn.put(key("a"), None, true).unwrap();
+    txn.writes().put(key("a"), None, true).unwrap();
     txn.begin_statement().await.unwrap();
-    let found = txn.row_writers(txn.snapshot(), &["z", "b", "a", "nowhere", "z"].map(key)).await.unwrap();
+    let found = txn.reads().row_writers(txn.snapshot(), &["z", "b", "a", "nowhere", "z"].map(key)).await.unwrap();
     assert_eq!(found, [Some(writers[2]), Some(txn.id()), None, None, Some(writers[2])]);
 }
 
@@ -271,17 +271,17 @@ async fn long_scans_read_ahead() {
         let cluster = Cluster::start(kv_cluster::env_with(knobs.clone()), 3, (1..12).map(|n| name(n * 500))).await;
         let client = cluster.gateway();
         let fill = client.begin(TxnOptions::default()).await.unwrap();
-        (0..6000).for_each(|n| fill.put(name(n), Some(Bytes::from("x")), false).unwrap());
+        (0..6000).for_each(|n| fill.writes().put(name(n), Some(Bytes::from("x")), false).unwrap());
         fill.commit().await.unwrap();
         // Lets the intents be resolved.
         cluster.env().sleep(Duration::from_secs(1)).await;
         let check = client.begin(TxnOptions::default()).await.unwrap();
-        check.put(name(3100), None, true).unwrap();
-        check.put(Key::from("03100:"), Some(Bytes::from("y")), false).unwrap();
+        check.writes().put(name(3100), None, true).unwrap();
+        check.writes().put(Key::from("03100:"), Some(Bytes::from("y")), false).unwrap();
         check.begin_statement().await.unwrap();
         cluster.set_latency(Duration::from_millis(20));
         let began = tokio::time::Instant::now();
-        let mut scan = check.scan(everything(&check, reverse));
+        let mut scan = check.reads().scan(everything(&check, reverse));
         let mut keys = Vec::new();
         loop {
             let page = scan.next_page().await.unwrap();
@@ -316,7 +316,7 @@ fn transactions_and_scans_can_be_sent() {
     fn future_is_send<F: Future + Send>(_: fn(&'static Transaction) -> F) {}
     is_send::<Transaction>();
     is_send::<txn::Scan>();
-    future_is_send(|txn| txn.get(txn.snapshot().with_own_writes(), &[], None));
+    future_is_send(|txn| txn.reads().get(txn.snapshot().with_own_writes(), &[], None));
     fn commit_is_send<F: Future + Send>(_: fn(Transaction) -> F) {}
     commit_is_send(Transaction::commit);
 }

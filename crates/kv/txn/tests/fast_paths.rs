@@ -14,7 +14,7 @@ async fn two_round_commits(mode: FastPathMode) -> u64 {
     for keys in [&["a"][..], &["b", "x"]] {
         let txn = client.begin(TxnOptions { fast_paths: FastPaths::new(mode), ..TxnOptions::default() }).await.unwrap();
         for key in keys {
-            txn.put(Key::from(*key), Some(Bytes::new()), false).unwrap();
+            txn.writes().put(Key::from(*key), Some(Bytes::new()), false).unwrap();
         }
         txn.commit().await.unwrap();
     }

@@ -51,7 +51,7 @@ async fn run(seed: u64) {
     let cluster = Cluster::start(env.clone(), NODES, [account(4), account(8), Key::from("y")]).await;
     let client = cluster.gateway();
     let fill = client.begin(TxnOptions::default()).await.unwrap();
-    (0..ACCOUNTS).for_each(|n| fill.put(account(n), Some(Bytes::from("100")), false).unwrap());
+    (0..ACCOUNTS).for_each(|n| fill.writes().put(account(n), Some(Bytes::from("100")), false).unwrap());
     fill.commit().await.unwrap();
 
     cluster.set_latency(Duration::from_millis(3));
@@ -174,19 +174,19 @@ async fn transfer(env: &Env, client: &TxnClient, receipt: Key) -> TxnResult<bool
                 Err(error) => return Err(error),
             }
         };
-        txn.put(key, Some(Bytes::from((balance + change).to_string())), false)?;
+        txn.writes().put(key, Some(Bytes::from((balance + change).to_string())), false)?;
     }
     if env.random_below(2) == 0 {
-        txn.put_new(receipt, Bytes::from("paid"))?;
+        txn.writes().put_new(receipt, Bytes::from("paid"))?;
     } else {
-        txn.put(receipt, Some(Bytes::from("paid")), false)?;
+        txn.writes().put(receipt, Some(Bytes::from("paid")), false)?;
     }
     txn.commit().await.map(|_| true)
 }
 
 async fn read(txn: &Transaction, key: &Key, locks: bool) -> TxnResult<i64> {
     let lock = LockSpec { mode: LockMode::NoKeyUpdate, wait: LockWait::Block { timeout: None }, absent_too: false };
-    let value = txn.get(txn.snapshot(), std::slice::from_ref(key), locks.then_some(lock)).await?;
+    let value = txn.reads().get(txn.snapshot(), std::slice::from_ref(key), locks.then_some(lock)).await?;
     Ok(amount(value[0].as_ref().unwrap()))
 }
 
@@ -217,5 +217,5 @@ async fn check(cluster: &Cluster, client: &TxnClient, ledger: &Ledger, seed: u64
 }
 
 async fn scan(txn: &Transaction) -> BTreeMap<Key, Bytes> {
-    txn.scan_span(Span::all()).await.unwrap().into_iter().map(|row| (row.key, row.value)).collect()
+    txn.reads().scan_span(Span::all()).await.unwrap().into_iter().map(|row| (row.key, row.value)).collect()
 }

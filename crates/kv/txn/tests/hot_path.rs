@@ -149,7 +149,7 @@ async fn a_point_read() {
         async move {
             let txn = client.begin(TxnOptions::default()).await?;
             txn.begin_statement().await?;
-            let row = txn.get(txn.snapshot(), std::slice::from_ref(&key), None).await?;
+            let row = txn.reads().get(txn.snapshot(), std::slice::from_ref(&key), None).await?;
             assert!(row[0].is_some());
             txn.commit().await.map(|_| ())
         }
@@ -169,8 +169,8 @@ async fn a_point_write() {
         async move {
             let txn = client.begin(TxnOptions::default()).await?;
             txn.begin_statement().await?;
-            txn.get(txn.snapshot(), std::slice::from_ref(&key), None).await?;
-            txn.put(key, Some(value), false)?;
+            txn.reads().get(txn.snapshot(), std::slice::from_ref(&key), None).await?;
+            txn.writes().put(key, Some(value), false)?;
             txn.commit().await.map(|_| ())
         }
     })
@@ -187,10 +187,10 @@ async fn a_local_point_read_allocates_nothing() {
         let txn = client.begin(TxnOptions::default()).await?;
         txn.begin_statement().await?;
         let snapshot = txn.register(txn.snapshot());
-        assert!(txn.get_now(snapshot.get(), b"k", None).unwrap()?.is_some());
+        assert!(txn.reads().get_now(snapshot.get(), b"k", None).unwrap()?.is_some());
         drop(snapshot);
         // A session keeps both beyond the commit.
-        let _handle = txn.lock_handle();
+        let _handle = txn.locks().handle();
         let _report = txn.commit_report();
         txn.commit().await.map(drop)
     })
@@ -204,7 +204,7 @@ async fn an_undated_read_fetches_no_timestamp() {
         let known = CatalogTimestamp { at: Timestamp(1), catalog: Timestamp::ZERO, unsettled: false };
         let txn = client.begin_undated(known, TxnOptions::default());
         txn.begin_statement().await?;
-        assert!(txn.get_now(txn.snapshot(), b"k", None).unwrap()?.is_some());
+        assert!(txn.reads().get_now(txn.snapshot(), b"k", None).unwrap()?.is_some());
         txn.commit().await.map(drop)
     })
     .await;
@@ -217,8 +217,8 @@ async fn a_local_update_sends_no_request() {
         let lock = LockSpec { mode: LockMode::NoKeyUpdate, wait: LockWait::Block { timeout: None }, absent_too: false };
         let txn = client.begin(TxnOptions::default()).await?;
         txn.begin_statement().await?;
-        let row = txn.get_now(txn.snapshot(), b"k", Some(lock)).unwrap()?;
-        txn.put(Key::from("k"), row, false)?;
+        let row = txn.reads().get_now(txn.snapshot(), b"k", Some(lock)).unwrap()?;
+        txn.writes().put(Key::from("k"), row, false)?;
         txn.commit().await.map(drop)
     })
     .await;

@@ -37,24 +37,24 @@ async fn a_large_transaction_stays_within_its_buffer() {
         // In an order that has nothing to do with the keys'.
         for number in (0..ROWS).map(|n| (u64::from(n) * 7919 % u64::from(ROWS)) as u32) {
             if number % 2 == 0 {
-                txn.put_new(key(number), value(number)).unwrap();
+                txn.writes().put_new(key(number), value(number)).unwrap();
             } else {
-                txn.put(key(number), Some(value(number)), false).unwrap();
+                txn.writes().put(key(number), Some(value(number)), false).unwrap();
             }
             if number % 512 == 0 {
-                bytes_max = bytes_max.max(txn.buffered_bytes());
+                bytes_max = bytes_max.max(txn.writes().buffered_bytes());
             }
         }
         // The index of what was written out is a fortieth of it.
         assert!(bytes_max < BUFFER_BYTES + (2 << 20), "{bytes_max}");
         let savepoint = txn.savepoint();
-        (0..1000).for_each(|number| txn.put(key(number * 150), None, true).unwrap());
+        (0..1000).for_each(|number| txn.writes().put(key(number * 150), None, true).unwrap());
         txn.begin_statement().await.unwrap();
         assert_eq!(count(&txn, true).await, ROWS as usize - 1000);
         txn.rollback_to(savepoint).await.unwrap();
         txn.begin_statement().await.unwrap();
         assert_eq!(count(&txn, false).await, ROWS as usize);
-        let again = txn.put_new(key(4242), value(1));
+        let again = txn.writes().put_new(key(4242), value(1));
         assert!(matches!(again, Err(txn::TxnError::KeyExists { .. })), "{again:?}");
         txn.commit().await.unwrap();
 
@@ -67,7 +67,7 @@ async fn a_large_transaction_stays_within_its_buffer() {
 
 /// Rows of a scan, which must be in order and what was written.
 async fn count(txn: &Transaction, reverse: bool) -> usize {
-    let mut scan = txn.scan(ScanSpec { reverse, ..ScanSpec::new(txn.snapshot(), Span::all()) });
+    let mut scan = txn.reads().scan(ScanSpec { reverse, ..ScanSpec::new(txn.snapshot(), Span::all()) });
     let mut rows = 0;
     let mut last: Option<Key> = None;
     loop {
@@ -89,7 +89,7 @@ async fn owned_spans_are_written_ahead() {
         let txn = owner(&client, isolation).await;
         // What is read in there is what was written, and no range is asked.
         assert_eq!(owned_rows(&txn).await, OWNED_ROWS as usize);
-        let found = txn.get_latest(txn.snapshot(), &[key(3), key(3).successor()], None).await.unwrap();
+        let found = txn.reads().get_latest(txn.snapshot(), &[key(3), key(3).successor()], None).await.unwrap();
         assert_eq!(found, [Some(value(3)), None]);
         assert_eq!(cluster.take_traffic(), Vec::<String>::new());
         txn.commit().await.unwrap();
@@ -107,7 +107,7 @@ async fn a_commit_that_fails_leaves_a_note_and_no_claim() {
     let txn = owner(&client, Isolation::RepeatableRead).await;
     // Another transaction holds the row that would publish the span.
     let other = client.begin(TxnOptions::default()).await.unwrap();
-    other.put(catalog_row(), Some(value(0)), false).unwrap();
+    other.writes().put(catalog_row(), Some(value(0)), false).unwrap();
     other.commit().await.unwrap();
     assert!(matches!(txn.commit().await, Err(txn::TxnError::Serialization { .. })));
     assert_eq!(present(&client).await, (OWNED_ROWS as usize, true, false, true));
@@ -118,7 +118,7 @@ async fn cleanup_that_claims_first_stops_the_commit() {
     let (_cluster, client) = two_ranges().await;
     let txn = owner(&client, Isolation::ReadCommitted).await;
     let cleaner = client.begin(TxnOptions::default()).await.unwrap();
-    cleaner.put_new(ahead().claim, Bytes::new()).unwrap();
+    cleaner.writes().put_new(ahead().claim, Bytes::new()).unwrap();
     cleaner.commit().await.unwrap();
     assert!(txn.commit().await.is_err());
     assert!(!present(&client).await.3);
@@ -128,7 +128,7 @@ async fn cleanup_that_claims_first_stops_the_commit() {
 async fn a_dropped_owned_span_is_not_written() {
     let (cluster, client) = two_ranges().await;
     let txn = owner(&client, Isolation::Serializable).await;
-    txn.put(ahead().dropped, Some(Bytes::new()), false).unwrap();
+    txn.writes().put(ahead().dropped, Some(Bytes::new()), false).unwrap();
     txn.commit().await.unwrap();
     assert!(cluster.take_traffic().iter().filter(|message| message.starts_with("Commit")).count() < 3);
     assert_eq!(present(&client).await, (0, false, false, true));
@@ -154,9 +154,9 @@ async fn two_ranges() -> (Arc<Cluster>, TxnClient) {
 async fn owner(client: &TxnClient, isolation: Isolation) -> Transaction {
     let txn = client.begin(TxnOptions { isolation, ..TxnOptions::default() }).await.unwrap();
     txn.begin_statement().await.unwrap();
-    txn.own(owned_span(), Some(ahead()));
-    (0..OWNED_ROWS).for_each(|number| txn.put(key(number), Some(value(number)), false).unwrap());
-    txn.put(catalog_row(), Some(value(0)), false).unwrap();
+    txn.writes().own(owned_span(), Some(ahead()));
+    (0..OWNED_ROWS).for_each(|number| txn.writes().put(key(number), Some(value(number)), false).unwrap());
+    txn.writes().put(catalog_row(), Some(value(0)), false).unwrap();
     txn.begin_statement().await.unwrap();
     txn
 }
@@ -169,12 +169,12 @@ fn owned_span() -> Span {
 async fn present(client: &TxnClient) -> (usize, bool, bool, bool) {
     let txn = client.begin(TxnOptions::default()).await.unwrap();
     let others = [ahead().note.0, ahead().claim, catalog_row()];
-    let found = txn.get(txn.snapshot(), &others, None).await.unwrap();
+    let found = txn.reads().get(txn.snapshot(), &others, None).await.unwrap();
     (owned_rows(&txn).await, found[0].is_some(), found[1].is_some(), found[2].is_some())
 }
 
 async fn owned_rows(txn: &Transaction) -> usize {
-    let mut scan = txn.scan(ScanSpec::new(txn.snapshot(), owned_span()));
+    let mut scan = txn.reads().scan(ScanSpec::new(txn.snapshot(), owned_span()));
     let mut rows = 0;
     loop {
         match scan.next_page().await.unwrap().len() {
@@ -196,9 +196,9 @@ async fn commit_under_readers() -> usize {
     let not_staged = TxnOptions { fast_paths: FastPaths::new(FastPathMode::Off), ..TxnOptions::default() };
     let writer = client.begin(not_staged).await.unwrap();
     let lock = LockSpec { mode: LockMode::Share, wait: LockWait::Block { timeout: None }, absent_too: true };
-    writer.get(writer.snapshot(), &[key(11)], Some(lock)).await.unwrap();
+    writer.reads().get(writer.snapshot(), &[key(11)], Some(lock)).await.unwrap();
     for range in 0..PUSHED_KEYS {
-        writer.put(key(range * 10), Some(value(range)), false).unwrap();
+        writer.writes().put(key(range * 10), Some(value(range)), false).unwrap();
         (0..range).for_each(|_| cluster.inject(Step::Prewrite, Some(key(range * 10)), Fault::Delay(ROUND)));
     }
     let read_late_keys = async {
@@ -207,7 +207,7 @@ async fn commit_under_readers() -> usize {
         for round in 1..PUSHED_KEYS {
             let reader = client.begin(TxnOptions::default()).await.unwrap();
             let late: Vec<Key> = (round..PUSHED_KEYS).map(|range| key(range * 10)).collect();
-            reads.push((reader.timestamp().at, reader.get(reader.snapshot(), &late, None).await.unwrap()));
+            reads.push((reader.timestamp().at, reader.reads().get(reader.snapshot(), &late, None).await.unwrap()));
             env.sleep(ROUND).await;
         }
         reads
@@ -234,13 +234,13 @@ async fn a_pushed_catalog_change_writes_its_two_keys_in_one_request() {
     let client = cluster.gateway();
     let in_two_rounds = TxnOptions { fast_paths: FastPaths::new(FastPathMode::Off), ..TxnOptions::default() };
     let writer = client.begin(in_two_rounds).await.unwrap();
-    writer.put(key(0), Some(value(0)), false).unwrap();
-    writer.put(catalog_changes_key(), Some(value(1)), false).unwrap();
+    writer.writes().put(key(0), Some(value(0)), false).unwrap();
+    writer.writes().put(catalog_changes_key(), Some(value(1)), false).unwrap();
     writer.mark_catalog_change(catalog_version_key());
     cluster.inject(Step::Prewrite, Some(catalog_version_key()), Fault::Delay(Duration::from_millis(100)));
     let read_changes = || async {
         let reader = client.begin(TxnOptions::default()).await.unwrap();
-        reader.get(reader.snapshot(), &[catalog_changes_key()], None).await.unwrap()
+        reader.reads().get(reader.snapshot(), &[catalog_changes_key()], None).await.unwrap()
     };
     let push = async {
         env.sleep(Duration::from_millis(50)).await;
@@ -254,7 +254,7 @@ async fn a_pushed_catalog_change_writes_its_two_keys_in_one_request() {
 
 async fn lock_absent(txn: &Transaction, numbers: std::ops::Range<u32>) -> txn::TxnResult<()> {
     let lock = LockSpec { mode: LockMode::Update, wait: LockWait::Block { timeout: None }, absent_too: true };
-    txn.get(txn.snapshot(), &numbers.map(key).collect::<Vec<_>>(), Some(lock)).await.map(drop)
+    txn.reads().get(txn.snapshot(), &numbers.map(key).collect::<Vec<_>>(), Some(lock)).await.map(drop)
 }
 
 /// The second range has only the last lock, which is on the last page.
@@ -267,12 +267,12 @@ async fn locks_are_validated_in_pages() {
         txn.begin_statement().await.unwrap();
         lock_absent(&txn, 0..LOCKS).await.unwrap();
         if writes {
-            txn.put(key(LOCKS / 2), Some(value(0)), false).unwrap();
+            txn.writes().put(key(LOCKS / 2), Some(value(0)), false).unwrap();
         }
         if is_lost {
             cluster.crash_leader(&key(LOCKS - 1), NodeId(3)).await;
             let other = cluster.gateway().begin(TxnOptions::default()).await.unwrap();
-            other.put(key(LOCKS - 1), Some(value(1)), false).unwrap();
+            other.writes().put(key(LOCKS - 1), Some(value(1)), false).unwrap();
             other.commit().await.unwrap();
         }
         cluster.take_traffic();
@@ -324,20 +324,20 @@ async fn the_commit_relies_on_the_checks_of_a_load_only_if_they_cover_all_insert
         let cluster = Cluster::start(kv_cluster::env(), 1, []).await;
         let client = cluster.gateway();
         let fill = client.begin(TxnOptions::default()).await.unwrap();
-        fill.put(existing.clone(), Some(Bytes::new()), false).unwrap();
+        fill.writes().put(existing.clone(), Some(Bytes::new()), false).unwrap();
         fill.commit().await.unwrap();
 
         let txn = client.begin(TxnOptions::default()).await.unwrap();
         txn.begin_statement().await.unwrap();
-        assert!(txn.may_insert_unlocked(&new).await.unwrap());
+        assert!(txn.writes().may_insert_unlocked(&new).await.unwrap());
         let insert = PackedWrite { value: Some(&[]), must_be_absent: true, ..PackedWrite::default() };
-        txn.put_checked_batch(txn.snapshot(), new.iter().map(|key| (*key, insert))).unwrap();
+        txn.writes().put_checked_batch(txn.snapshot(), new.iter().map(|key| (*key, insert))).unwrap();
         if is_claimed {
-            txn.put_checked_batch(txn.snapshot(), [(&existing[..], insert)].into_iter()).unwrap();
+            txn.writes().put_checked_batch(txn.snapshot(), [(&existing[..], insert)].into_iter()).unwrap();
             txn.commit().await.unwrap();
             assert!(cluster.take_traffic().contains(&"PrewriteRun r101".to_owned()));
         } else {
-            txn.put_new(existing.clone(), Bytes::new()).unwrap();
+            txn.writes().put_new(existing.clone(), Bytes::new()).unwrap();
             assert!(matches!(txn.commit().await, Err(txn::TxnError::KeyExists { .. })));
         }
     }

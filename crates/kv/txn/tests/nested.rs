@@ -25,11 +25,11 @@ async fn commit(client: &TxnClient, key: &str, value: &'static str) {
 }
 
 fn put(txn: &Transaction, snapshot: Snapshot, key: &str, value: &'static str) {
-    txn.put_as(snapshot, Key::from(key), Some(Bytes::from(value)), false).unwrap();
+    txn.writes().put_as(snapshot, Key::from(key), Some(Bytes::from(value)), false).unwrap();
 }
 
 async fn get(txn: &Transaction, snapshot: Snapshot, key: &str) -> Bytes {
-    txn.get(snapshot, &[Key::from(key)], None).await.unwrap().remove(0).unwrap_or_default()
+    txn.reads().get(snapshot, &[Key::from(key)], None).await.unwrap().remove(0).unwrap_or_default()
 }
 
 async fn cluster() -> Arc<Cluster> {
@@ -43,7 +43,7 @@ async fn the_outer_statement_does_not_see_nested_writes() {
     commit(&client, "a", "old").await;
     let txn = begin(&client, Isolation::Serializable).await;
     let outer = txn.snapshot();
-    let mut scan = txn.scan(ScanSpec::new(outer, Span::new(Key::from("a"), Key::from("l"))));
+    let mut scan = txn.reads().scan(ScanSpec::new(outer, Span::new(Key::from("a"), Key::from("l"))));
     put(&txn, outer, "b", "outer");
     let nested = txn.nested_snapshot().await.unwrap();
     assert_eq!(get(&txn, nested.get(), "b").await, "outer");
@@ -55,7 +55,7 @@ async fn the_outer_statement_does_not_see_nested_writes() {
     assert_eq!(get(&txn, outer, "a").await, "old");
     assert_eq!(get(&txn, outer.with_own_writes(), "a").await, "nested");
     assert_eq!(scan.next_page().await.unwrap().len(), 1);
-    let written = ["a", "b", "c", "d"].map(|key| txn.written_since(outer, &Key::from(key)).unwrap());
+    let written = ["a", "b", "c", "d"].map(|key| txn.writes().written_since(outer, &Key::from(key)).unwrap());
     let (this, later) = (Some(WrittenBy::ThisCommand), Some(WrittenBy::LaterCommand));
     assert_eq!(written, [later, this, this, None]);
 }
@@ -83,7 +83,7 @@ async fn a_nested_statement_overwrites_what_it_saw_and_commits_above_it() {
     let txn = begin(&client, Isolation::ReadCommitted).await;
     commit(&client, "a", "new").await;
     let nested = txn.nested_snapshot().await.unwrap();
-    txn.get(nested.get(), &[Key::from("a")], Some(FOR_UPDATE)).await.unwrap();
+    txn.reads().get(nested.get(), &[Key::from("a")], Some(FOR_UPDATE)).await.unwrap();
     put(&txn, nested.get(), "a", "mine");
     assert!(txn.commit().await.unwrap() > nested.get().timestamp);
 }
@@ -101,9 +101,9 @@ async fn a_restart_undoes_nested_work() {
         put(&txn, nested.get(), "b", "nested");
         get(&txn, nested.get(), "a").await;
     }
-    txn.check_reads().await.unwrap();
+    txn.reads().check().await.unwrap();
     commit(&client, "a", "new").await;
-    let locked = txn.get(txn.snapshot(), &[Key::from("a")], Some(FOR_UPDATE)).await;
+    let locked = txn.reads().get(txn.snapshot(), &[Key::from("a")], Some(FOR_UPDATE)).await;
     assert!(matches!(locked, Err(TxnError::StatementRestart { .. })));
     txn.restart_statement().await.unwrap();
     assert_eq!(get(&txn, txn.snapshot(), "a").await, "new");
@@ -125,13 +125,13 @@ async fn a_loop_of_subtransactions_on_one_row_takes_constant_memory() {
             put(&txn, nested.get(), "a", if fails { "undone" } else { "kept" });
         }
         if fails {
-            txn.get(txn.snapshot(), &[Key::from("locked")], Some(FOR_UPDATE)).await.unwrap();
+            txn.reads().get(txn.snapshot(), &[Key::from("locked")], Some(FOR_UPDATE)).await.unwrap();
             txn.rollback_to(savepoint).await.unwrap();
         }
         txn.release_savepoint(savepoint);
     }
-    assert!(txn.buffered_bytes() < 2_000, "{} bytes", txn.buffered_bytes());
-    assert!(txn.locks().is_empty());
+    assert!(txn.writes().buffered_bytes() < 2_000, "{} bytes", txn.writes().buffered_bytes());
+    assert!(txn.locks().list().is_empty());
     assert_eq!(get(&txn, cursor.get(), "a").await, "first");
     assert_eq!(get(&txn, txn.snapshot(), "a").await, "kept");
 }
@@ -143,7 +143,7 @@ async fn a_restart_that_relies_on_a_lost_lock_cannot_commit_or_release_it() {
         let client = cluster.gateway();
         commit(&client, "a", "old").await;
         let txn = begin(&client, Isolation::Serializable).await;
-        txn.get(txn.snapshot(), &[Key::from("a")], Some(FOR_UPDATE)).await.unwrap();
+        txn.reads().get(txn.snapshot(), &[Key::from("a")], Some(FOR_UPDATE)).await.unwrap();
         cluster.crash_leader(&Key::from("a"), NodeId(1)).await;
         commit(&client, "a", "new").await;
         txn.begin_statement().await.unwrap();

@@ -15,9 +15,17 @@ async fn begin(client: &TxnClient, mode: FastPathMode) -> Transaction {
 /// Everything that a new transaction shows of its state.
 fn describe(txn: &Transaction) -> String {
     let modes = (txn.isolation(), txn.is_historic(), txn.is_undated(), txn.keeps_snapshot(), txn.is_writer());
-    let writes = (txn.write_count(), txn.commit_bytes(), txn.owns(&Span::prefix("new".into())), txn.changes_catalog());
+    let writes = (
+        txn.writes().count(),
+        txn.writes().commit_bytes(),
+        txn.writes().owns(&Span::prefix("new".into())),
+        txn.changes_catalog(),
+    );
     let commands = (txn.snapshot().command, txn.savepoint_depth(), txn.has_checked_above_snapshot());
-    format!("{:?}", (modes, writes, commands, txn.locks(), txn.reads_sent(), txn.waits(), txn.is_id_revealed()))
+    format!(
+        "{:?}",
+        (modes, writes, commands, txn.locks().list(), txn.reads().counts(), txn.waits(), txn.locks().is_id_revealed())
+    )
 }
 
 #[tokio::test(start_paused = true)]
@@ -28,13 +36,13 @@ async fn nothing_is_left_of_the_previous_transaction() {
 
         let first = begin(&client, FastPathMode::On).await;
         first.begin_statement().await.unwrap();
-        first.get(first.snapshot(), &[Key::from("a"), Key::from("b")], Some(LOCK)).await.unwrap();
-        first.put(Key::from("a"), Some(Bytes::from("1")), false).unwrap();
+        first.reads().get(first.snapshot(), &[Key::from("a"), Key::from("b")], Some(LOCK)).await.unwrap();
+        first.writes().put(Key::from("a"), Some(Bytes::from("1")), false).unwrap();
         first.savepoint();
-        first.own(Span::prefix("new".into()), None);
-        first.pin(Span::prefix("c".into()));
+        first.writes().own(Span::prefix("new".into()), None);
+        first.reads().pin(Span::prefix("c".into()));
         first.require_later_commit();
-        first.lock_handle().reveal_id().unwrap();
+        first.locks().handle().reveal_id().unwrap();
         let id = first.id();
         if commits {
             first.commit().await.unwrap();
@@ -47,10 +55,10 @@ async fn nothing_is_left_of_the_previous_transaction() {
         assert_eq!(describe(&second), new);
         // These writes would fail the second transaction if it had the reads or the pin of the first.
         let other = begin(&client, FastPathMode::Off).await;
-        other.get(other.snapshot(), &[Key::from("d")], None).await.unwrap();
-        ["b", "c"].into_iter().for_each(|key| other.put(Key::from(key), Some(Bytes::new()), false).unwrap());
+        other.reads().get(other.snapshot(), &[Key::from("d")], None).await.unwrap();
+        ["b", "c"].into_iter().for_each(|key| other.writes().put(Key::from(key), Some(Bytes::new()), false).unwrap());
         other.commit().await.unwrap();
-        second.put(Key::from("d"), Some(Bytes::new()), false).unwrap();
+        second.writes().put(Key::from("d"), Some(Bytes::new()), false).unwrap();
         let at = second.commit().await.unwrap();
         assert_eq!(client.read_one(at, &Key::from("a")).await.unwrap().is_some(), commits);
     }
@@ -71,12 +79,12 @@ async fn the_options_of_the_previous_transaction_do_not_apply() {
 async fn a_handle_does_not_lead_to_a_later_transaction() {
     let client = Cluster::start(kv_cluster::env(), 1, []).await.gateway();
     let first = begin(&client, FastPathMode::On).await;
-    let old = first.lock_handle();
+    let old = first.locks().handle();
     assert_eq!(old.id(), Some(first.id()));
     first.commit().await.unwrap();
     assert_eq!(old.id(), None);
     let second = begin(&client, FastPathMode::On).await;
-    assert_eq!((second.lock_handle().id(), old.id()), (Some(second.id()), None));
+    assert_eq!((second.locks().handle().id(), old.id()), (Some(second.id()), None));
     old.hold(&Key::from("table"), LockMode::AccessShare).await.unwrap();
     assert!(!second.is_writer());
 }

@@ -25,7 +25,7 @@ async fn begin(cluster: &Arc<Cluster>, options: TxnOptions) -> Transaction {
 
 async fn insert(cluster: &Arc<Cluster>, numbers: impl IntoIterator<Item = u32>) {
     let txn = begin(cluster, TxnOptions::default()).await;
-    numbers.into_iter().for_each(|number| txn.put(key(number), Some(Bytes::from("row")), false).unwrap());
+    numbers.into_iter().for_each(|number| txn.writes().put(key(number), Some(Bytes::from("row")), false).unwrap());
     txn.commit().await.unwrap();
 }
 
@@ -37,7 +37,13 @@ async fn filled(knobs: Knobs) -> Arc<Cluster> {
 }
 
 async fn keys_of(txn: &Transaction, specs: Vec<ScanSpec>) -> Vec<Vec<Key>> {
-    txn.scan_many(specs).await.unwrap().into_iter().map(|rows| rows.into_iter().map(|row| row.key).collect()).collect()
+    txn.reads()
+        .scan_many(specs)
+        .await
+        .unwrap()
+        .into_iter()
+        .map(|rows| rows.into_iter().map(|row| row.key).collect())
+        .collect()
 }
 
 #[tokio::test(start_paused = true)]
@@ -48,8 +54,8 @@ async fn scans_and_checks_take_one_request_for_each_range() {
         let txn = begin(&cluster, TxnOptions::default()).await;
         let specs = (0..40).map(|n| ScanSpec { untracked, lock, ..spec(&txn, 10 * n..10 * n + 10, 1) }).collect();
         assert_eq!(keys_of(&txn, specs).await, (0..40).map(|n| vec![key(10 * n)]).collect::<Vec<_>>());
-        assert_eq!((txn.reads_sent().requests, txn.reads_sent().entries), (2, 40));
-        assert_eq!(txn.locks().len(), if lock.is_some() { 40 } else { 0 });
+        assert_eq!((txn.reads().counts().requests, txn.reads().counts().entries), (2, 40));
+        assert_eq!(txn.locks().list().len(), if lock.is_some() { 40 } else { 0 });
     }
 }
 
@@ -61,11 +67,11 @@ async fn nested_groups_that_yield_still_share_one_request() {
         for _ in 0..number % 3 {
             txn::yield_now().await;
         }
-        txn.get(txn.snapshot(), &[key(number)], None).await.unwrap()[0].is_some()
+        txn.reads().get(txn.snapshot(), &[key(number)], None).await.unwrap()[0].is_some()
     };
-    let groups: Vec<_> = (0..10).map(|n| txn.together(vec![get(2 * n), get(2 * n + 1)])).collect();
-    assert_eq!(txn.together(groups).await, vec![vec![true, false]; 10]);
-    assert_eq!(txn.reads_sent().requests, 1);
+    let groups: Vec<_> = (0..10).map(|n| txn.reads().together(vec![get(2 * n), get(2 * n + 1)])).collect();
+    assert_eq!(txn.reads().together(groups).await, vec![vec![true, false]; 10]);
+    assert_eq!(txn.reads().counts().requests, 1);
 }
 
 #[tokio::test(start_paused = true)]
@@ -73,9 +79,9 @@ async fn short_responses_splits_and_own_writes_change_no_result() {
     for mode in [FastPathMode::On, FastPathMode::Off] {
         let cluster = filled(Knobs { scan_page_bytes: 50, ..Knobs::default() }).await;
         let txn = begin(&cluster, TxnOptions { fast_paths: FastPaths::new(mode), ..TxnOptions::default() }).await;
-        txn.get(txn.snapshot(), &[key(0), key(300)], None).await.unwrap();
+        txn.reads().get(txn.snapshot(), &[key(0), key(300)], None).await.unwrap();
         cluster.split(key(105)).await;
-        (0..400).step_by(7).for_each(|n| txn.put(key(n), (n % 2 == 1).then(Bytes::new), true).unwrap());
+        (0..400).step_by(7).for_each(|n| txn.writes().put(key(n), (n % 2 == 1).then(Bytes::new), true).unwrap());
         txn.begin_statement().await.unwrap();
         let (mut specs, mut expected) = (Vec::new(), Vec::new());
         for n in 0..37_u32 {
@@ -100,14 +106,14 @@ async fn the_read_set_has_each_span_up_to_its_limit() {
         let txn = begin(&cluster, TxnOptions::default()).await;
         keys_of(&txn, vec![spec(&txn, 10..20, 2), spec(&txn, 51..52, 0)]).await;
         insert(&cluster, [inserted]).await;
-        assert_eq!(matches!(txn.check_reads().await, Err(TxnError::Serialization { .. })), conflicts, "{inserted}");
+        assert_eq!(matches!(txn.reads().check().await, Err(TxnError::Serialization { .. })), conflicts, "{inserted}");
     }
 }
 
 async fn take_first(txn: &Transaction, reverse: bool) -> Key {
     txn.begin_statement().await.unwrap();
     let first = keys_of(txn, vec![ScanSpec { reverse, ..spec(txn, 0..400, 1) }]).await.remove(0).remove(0);
-    txn.put(first.clone(), None, true).unwrap();
+    txn.writes().put(first.clone(), None, true).unwrap();
     first
 }
 
@@ -121,8 +127,8 @@ async fn a_work_list_passes_its_deletions_once() {
             for n in 0..150 {
                 assert_eq!(take_first(&txn, reverse).await, nth(n));
             }
-            assert!(txn.reads_sent().entries < 4 * 150, "{:?}", txn.reads_sent());
-            txn.put(nth(140), Some(Bytes::new()), false).unwrap();
+            assert!(txn.reads().counts().entries < 4 * 150, "{:?}", txn.reads().counts());
+            txn.writes().put(nth(140), Some(Bytes::new()), false).unwrap();
             assert_eq!(take_first(&txn, reverse).await, nth(140));
             insert(&cluster, [201]).await;
             let sees_insert = isolation == Isolation::ReadCommitted;

@@ -45,8 +45,8 @@ async fn begin(client: &TxnClient) -> Transaction {
 /// Locks and writes the keys, and waits for the background work of the commit.
 async fn write(cluster: &Cluster, client: &TxnClient, numbers: impl IntoIterator<Item = u32>) {
     let (txn, keys) = (begin(client).await, Vec::from_iter(numbers.into_iter().map(key)));
-    txn.get(txn.snapshot(), &keys, Some(LOCK)).await.unwrap();
-    keys.into_iter().for_each(|key| txn.put(key, Some(Bytes::from("row")), false).unwrap());
+    txn.reads().get(txn.snapshot(), &keys, Some(LOCK)).await.unwrap();
+    keys.into_iter().for_each(|key| txn.writes().put(key, Some(Bytes::from("row")), false).unwrap());
     txn.commit().await.unwrap();
     cluster.env().sleep(Duration::from_secs(1)).await;
     assert!(!cluster.describe().await.iter().any(|line| line.contains("intent") || line.starts_with("lock")));
@@ -80,7 +80,7 @@ async fn scans_and_exports_return_each_row_once_and_in_order_while_spans_move() 
     for (round, reverse) in (1..13).zip([false, true].into_iter().cycle()) {
         let txn = begin(&client).await;
         let (mut scan, mut keys) =
-            (txn.scan(ScanSpec { reverse, ..ScanSpec::new(txn.snapshot(), all.clone()) }), Vec::new());
+            (txn.reads().scan(ScanSpec { reverse, ..ScanSpec::new(txn.snapshot(), all.clone()) }), Vec::new());
         while keys.len() < expected.len() {
             let page = scan.next_page().await.unwrap();
             assert!(!page.is_empty(), "the scan ended after {keys:?}");

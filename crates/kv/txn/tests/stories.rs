@@ -242,8 +242,8 @@ impl Runner {
                 let keys: Vec<Key> = words.rest().iter().map(|key| Key::from(key.as_str())).collect();
                 Box::pin(async move {
                     let values = match check {
-                        true => txn.get_latest(snapshot, &keys, lock).await?,
-                        false => txn.get(snapshot, &keys, lock).await?,
+                        true => txn.reads().get_latest(snapshot, &keys, lock).await?,
+                        false => txn.reads().get(snapshot, &keys, lock).await?,
                     };
                     let show = |(key, value): (&Key, Option<Bytes>)| {
                         format!("{} = {}", text(key), value.map_or("none".to_owned(), |value| text(&value)))
@@ -261,7 +261,7 @@ impl Runner {
                     ..ScanSpec::new(words.snapshot(&txn), Span::new(words.key()?, words.key()?))
                 };
                 Box::pin(async move {
-                    let mut scan = txn.scan(spec);
+                    let mut scan = txn.reads().scan(spec);
                     let mut rows = Vec::new();
                     loop {
                         let page = scan.next_page().await?;
@@ -276,12 +276,16 @@ impl Runner {
                 let changes_key = words.has("key");
                 for (key, value) in words.pairs() {
                     let (key, value) = (Key::from(key.as_str()), Bytes::from(value));
-                    if command == "new" { txn.put_new(key, value)? } else { txn.put(key, Some(value), changes_key)? }
+                    if command == "new" {
+                        txn.writes().put_new(key, value)?
+                    } else {
+                        txn.writes().put(key, Some(value), changes_key)?
+                    }
                 }
                 return words.end();
             }
             "delete" => {
-                words.rest().iter().try_for_each(|key| txn.put(Key::from(key.as_str()), None, true))?;
+                words.rest().iter().try_for_each(|key| txn.writes().put(Key::from(key.as_str()), None, true))?;
                 return Ok(String::new());
             }
             "savepoint" => {
@@ -293,10 +297,12 @@ impl Runner {
                 Box::pin(async move { txn.rollback_to(savepoint).await.map(|()| String::new()) })
             }
             "locks" => {
-                return Ok(lines(txn.locks().iter().map(|(key, mode)| format!("{} {mode:?}", text(key))).collect()));
+                return Ok(lines(
+                    txn.locks().list().iter().map(|(key, mode)| format!("{} {mode:?}", text(key))).collect(),
+                ));
             }
             "timestamp" => return Ok(format!("{} catalog {}", txn.timestamp().at, txn.timestamp().catalog)),
-            "bytes" => return Ok(txn.buffered_bytes().to_string()),
+            "bytes" => return Ok(txn.writes().buffered_bytes().to_string()),
             "catalog" => {
                 let key = words.key()?;
                 self.cluster.oracle().set_version_key(key.clone());

@@ -82,7 +82,7 @@ impl Setup {
 
     pub async fn store(self, client: &TxnClient) -> TxnResult<()> {
         let txn = client.begin(TxnOptions::default()).await?;
-        txn.put(setup_key(), Some(self.encode()), false)?;
+        txn.writes().put(setup_key(), Some(self.encode()), false)?;
         txn.commit().await.map(drop)
     }
 
@@ -128,7 +128,7 @@ async fn try_bootstrap(client: &TxnClient, postgres: Option<&LikePostgres>, vers
     // The role is read too, because a user may have dropped the first database.
     let first = name_key(NameClass::Database, Oid(0), DATABASES[0].0);
     let keys = [setup_key(), first, descriptor_key(DescriptorKind::Role, builtin::ROOT)];
-    let found = txn.get(txn.snapshot(), &keys, None).await?;
+    let found = txn.reads().get(txn.snapshot(), &keys, None).await?;
     if found.iter().any(Option::is_some) {
         txn.rollback().await;
         return Ok(Setup::decode(found[0].as_deref()));
@@ -141,9 +141,9 @@ async fn try_bootstrap(client: &TxnClient, postgres: Option<&LikePostgres>, vers
     if let Some(postgres) = postgres {
         let chosen = postgres.settings.iter().map(|(name, text)| (*name, text.as_str()));
         for (name, text) in POSTGRES_SETTINGS.into_iter().chain(chosen) {
-            txn.put_new(setting_key(name), setting_value(text))?;
+            txn.writes().put_new(setting_key(name), setting_value(text))?;
         }
-        txn.put_new(setup_key(), Setup::Due.encode())?;
+        txn.writes().put_new(setup_key(), Setup::Due.encode())?;
     }
     txn.mark_catalog_change(catalog_version_key());
     txn.commit().await?;
@@ -152,9 +152,9 @@ async fn try_bootstrap(client: &TxnClient, postgres: Option<&LikePostgres>, vers
 
 fn write(txn: &Transaction, descriptor: &Descriptor) -> TxnResult<()> {
     for name in descriptor.names() {
-        txn.put_new(name_key(name.class, name.parent, &name.name), name_value(name.oid))?;
+        txn.writes().put_new(name_key(name.class, name.parent, &name.name), name_value(name.oid))?;
     }
-    txn.put_new(descriptor_key(descriptor.kind(), descriptor.oid()), descriptor.encode().into())
+    txn.writes().put_new(descriptor_key(descriptor.kind(), descriptor.oid()), descriptor.encode().into())
 }
 
 /// The OIDs from `next` on are free. At most seven are used.

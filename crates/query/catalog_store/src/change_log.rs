@@ -24,15 +24,15 @@ pub async fn record_changes(txn: &Transaction, changed: impl IntoIterator<Item =
     let mut all: BTreeSet<DescriptorId> = changed.into_iter().collect();
     let (key, snapshot) = (catalog_changes_key(), txn.snapshot().with_own_writes());
     let mut is_complete = true;
-    if txn.has_own_writes(snapshot, &Span::point(key.clone())) {
-        let earlier = txn.get_latest(snapshot, std::slice::from_ref(&key), None).await?.pop().flatten();
+    if txn.writes().has_own_writes(snapshot, &Span::point(key.clone())) {
+        let earlier = txn.reads().get_latest(snapshot, std::slice::from_ref(&key), None).await?.pop().flatten();
         match earlier.map_or(Some(Vec::new()), |value| decode(&value)) {
             Some(earlier) => all.extend(earlier),
             None => is_complete = false,
         }
     }
     let value = if is_complete && all.len() <= CHANGES_MAX { encode(&all) } else { Bytes::new() };
-    txn.put(key, Some(value), false)?;
+    txn.writes().put(key, Some(value), false)?;
     txn.mark_catalog_change(catalog_version_key());
     Ok(())
 }

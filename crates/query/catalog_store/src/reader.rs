@@ -78,7 +78,7 @@ impl Reader<'_> {
     async fn last_change(self) -> TxnResult<Change> {
         let (version_key, changes_key) = (catalog_version_key(), catalog_changes_key());
         let txn = self.begin().await?;
-        let rows = txn.scan_span(Span::new(version_key.clone(), changes_key.successor())).await;
+        let rows = txn.reads().scan_span(Span::new(version_key.clone(), changes_key.successor())).await;
         txn.rollback().await;
         let rows = rows?;
         let find = |key: &Key| rows.iter().find(|row| row.key == *key);
@@ -101,7 +101,7 @@ impl Reader<'_> {
 
 async fn read_listed(txn: &Transaction, changed: BTreeMap<DescriptorId, Timestamp>) -> TxnResult<Difference> {
     let keys: Vec<Key> = changed.keys().map(|(kind, oid)| descriptor_key(*kind, *oid)).collect();
-    let values = txn.get(txn.snapshot(), &keys, None).await?;
+    let values = txn.reads().get(txn.snapshot(), &keys, None).await?;
     let mut difference = Difference { rows_read: keys.len(), ..Difference::default() };
     for (((id, committed), key), value) in changed.into_iter().zip(&keys).zip(values) {
         match value {
@@ -119,7 +119,7 @@ async fn read_listed(txn: &Transaction, changed: BTreeMap<DescriptorId, Timestam
 async fn read_all(txn: &Transaction, base: &Catalog) -> TxnResult<Difference> {
     let mut missing: BTreeSet<DescriptorId> = base.descriptors().map(Descriptor::id).collect();
     let mut difference = Difference::default();
-    for KeyValue { key, value, at: committed } in txn.scan_span(descriptor_span()).await? {
+    for KeyValue { key, value, at: committed } in txn.reads().scan_span(descriptor_span()).await? {
         difference.rows_read += 1;
         let (kind, oid) = match parse_descriptor_key(&key) {
             Some(id) => id,

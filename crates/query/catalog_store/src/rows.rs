@@ -179,7 +179,7 @@ pub fn ahead_claim(note: &[u8]) -> Option<Key> {
     Some([&ahead_prefix(1)[..], storage].concat().into())
 }
 
-/// See [`txn::Transaction::own`].
+/// See [`txn::BufferedWrites::own`].
 pub fn ahead_rows(storage: TableId, index: Option<IndexId>) -> AheadRows {
     let key = |kind| {
         let mut key = ahead_prefix(kind);

@@ -29,7 +29,7 @@ pub fn dependent_key(node: NodeId, session: u32, (kind, oid): DescriptorId) -> K
 /// The dependents that are committed at this moment.
 pub async fn dependents(client: &TxnClient) -> TxnResult<Vec<Dependent>> {
     let txn = client.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
-    let rows = txn.scan_span(Span::prefix(temporary_dependent_key(&[]))).await?;
+    let rows = txn.reads().scan_span(Span::prefix(temporary_dependent_key(&[]))).await?;
     txn.commit().await?;
     let decode = |KeyValue { key, value, .. }| match parse_temporary_dependent_key(&key).zip(Descriptor::decode(&value))
     {
@@ -41,13 +41,13 @@ pub async fn dependents(client: &TxnClient) -> TxnResult<Vec<Dependent>> {
 
 /// Records that a session on `node` has created temporary storage.
 pub fn claim(txn: &Transaction, node: NodeId, storage: TableId) -> TxnResult<()> {
-    txn.put(temporary_key(node, storage), Some(dropped_value()), false)
+    txn.writes().put(temporary_key(node, storage), Some(dropped_value()), false)
 }
 
 /// Hands temporary storage to garbage collection.
 pub fn release(txn: &Transaction, node: NodeId, storage: TableId) -> TxnResult<()> {
-    txn.put(temporary_key(node, storage), None, true)?;
-    txn.put(dropped_key(storage, None), Some(dropped_value()), false)
+    txn.writes().put(temporary_key(node, storage), None, true)?;
+    txn.writes().put(dropped_key(storage, None), Some(dropped_value()), false)
 }
 
 /// Releases the storage of a session that has ended. `catalog` is the one that it held last.
@@ -65,7 +65,8 @@ pub async fn release_session(client: &TxnClient, node: NodeId, session: u32, cat
 pub async fn release_node(client: &TxnClient, node: NodeId) -> TxnResult<()> {
     let txn = client.begin(TxnOptions::default()).await?;
     delete_dependents(&txn, &[node.0]).await?;
-    txn.scan_span(temporary_span(node))
+    txn.reads()
+        .scan_span(temporary_span(node))
         .await?
         .iter()
         .filter_map(|row| parse_temporary_key(node, &row.key))
@@ -74,6 +75,6 @@ pub async fn release_node(client: &TxnClient, node: NodeId) -> TxnResult<()> {
 }
 
 async fn delete_dependents(txn: &Transaction, prefix: &[u64]) -> TxnResult<()> {
-    let rows = txn.scan_span(Span::prefix(temporary_dependent_key(prefix))).await?;
-    rows.into_iter().try_for_each(|row| txn.put(row.key, None, true))
+    let rows = txn.reads().scan_span(Span::prefix(temporary_dependent_key(prefix))).await?;
+    rows.into_iter().try_for_each(|row| txn.writes().put(row.key, None, true))
 }

@@ -298,7 +298,7 @@ impl TransactionCatalog {
         let RelationKind::Table { storage } = &table.kind else { return Ok(false) };
         let txn = self.cache.client().begin(TxnOptions { as_of: Some(timestamp), ..TxnOptions::default() }).await?;
         let spec = ScanSpec { rows_max: 1, ..ScanSpec::new(txn.snapshot(), table_span(*storage)) };
-        let rows = txn.scan(spec).next_page().await?;
+        let rows = txn.reads().scan(spec).next_page().await?;
         txn.commit().await?;
         Ok(!rows.is_empty())
     }

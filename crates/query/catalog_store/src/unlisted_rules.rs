@@ -68,7 +68,7 @@ pub fn parse(key: &[u8], value: &[u8]) -> TxnResult<(TableId, PlacementRules)> {
 /// All rules at the transaction's snapshot.
 pub async fn read(txn: &Transaction) -> TxnResult<BTreeMap<TableId, PlacementRules>> {
     let mut all = BTreeMap::new();
-    for row in txn.scan_span(span()).await? {
+    for row in txn.reads().scan_span(span()).await? {
         let (storage, rules) = parse(&row.key, &row.value)?;
         all.insert(storage, rules);
     }
@@ -85,16 +85,16 @@ pub async fn storages(client: &TxnClient) -> TxnResult<Vec<TableId>> {
 
 /// Announces the rules of a storage that is about to be filled.
 pub fn add_new(txn: &Transaction, storage: TableId, rules: &PlacementRules) -> TxnResult<()> {
-    txn.put(key(storage, Reason::New), Some(value(rules)), false)?;
-    txn.put(version_key(), Some(Bytes::new()), false)
+    txn.writes().put(key(storage, Reason::New), Some(value(rules)), false)?;
+    txn.writes().put(version_key(), Some(Bytes::new()), false)
 }
 
 /// Deletes those of the rows at `keys` that exist.
 pub async fn remove(txn: &Transaction, keys: Vec<Key>) -> TxnResult<()> {
-    let found = txn.get(txn.snapshot(), &keys, None).await?;
+    let found = txn.reads().get(txn.snapshot(), &keys, None).await?;
     for (key, _) in keys.into_iter().zip(found).filter(|(_, value)| value.is_some()) {
-        txn.put(key, None, true)?;
-        txn.put(version_key(), Some(Bytes::new()), false)?;
+        txn.writes().put(key, None, true)?;
+        txn.writes().put(version_key(), Some(Bytes::new()), false)?;
     }
     Ok(())
 }

@@ -28,7 +28,7 @@ pub async fn store_conversions(cache: &CatalogCache) -> TxnResult<usize> {
     let keys: Vec<Key> = ids.iter().map(|(kind, oid)| descriptor_key(*kind, *oid)).collect();
     let wait = LockWait::Block { timeout: Some(LOCK_TIMEOUT) };
     let lock = LockSpec { mode: LockMode::Update, wait, absent_too: false };
-    let rows = txn.get(txn.snapshot(), &keys, Some(lock)).await?;
+    let rows = txn.reads().get(txn.snapshot(), &keys, Some(lock)).await?;
     let mut written = Vec::new();
     for ((id, key), row) in ids.into_iter().zip(keys).zip(rows) {
         let stored = row.and_then(|row| Descriptor::decode(&row)).filter(is_outdated);
@@ -36,7 +36,7 @@ pub async fn store_conversions(cache: &CatalogCache) -> TxnResult<usize> {
         if let Some((stored, (_, converted))) = stored.zip(catalog.get(id.0, id.1))
             && stored != converted
         {
-            txn.put(key, Some(converted.encode().into()), false)?;
+            txn.writes().put(key, Some(converted.encode().into()), false)?;
             written.push(id);
         }
     }

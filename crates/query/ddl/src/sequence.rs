@@ -125,7 +125,7 @@ async fn keep_position(editor: &Editor<'_>, old: &SequenceDescriptor, new: &Sequ
         return Ok(());
     }
     let txn = begin(editor).await?;
-    txn.put_new(value_key(old.storage), state.encode())?;
+    txn.writes().put_new(value_key(old.storage), state.encode())?;
     match txn.commit().await {
         // A state was stored already.
         Ok(_) | Err(TxnError::KeyExists { .. }) => Ok(()),

@@ -81,9 +81,9 @@ pub async fn visit_writes(
     span: Span,
     mut visit: impl FnMut(&[u8], Option<&[u8]>) -> SqlResult<()> + Send,
 ) -> SqlResult<()> {
-    let mut rest = txn.may_have_writes_since(since, &span).then_some(span);
+    let mut rest = txn.writes().may_have_writes_since(since, &span).then_some(span);
     while let Some(span) = rest {
-        let page = txn.writes_since(since, &span, PAGE_KEYS)?;
+        let page = txn.writes().writes_since(since, &span, PAGE_KEYS)?;
         page.entries.iter().try_for_each(|(key, value)| visit(key, value.as_deref()))?;
         rest = page.rest;
         txn::yield_now().await;
@@ -100,7 +100,7 @@ pub async fn note_repeated_writes(txn: &Transaction, database: Oid) -> SqlResult
     }
     let note = |CopiedWrite { phase, key: written, value }: CopiedWrite| -> SqlResult<()> {
         let Some(end) = ends.get(phase as usize) else { return Ok(()) };
-        if txn.write_since(*end, &written)?.is_some_and(|last| last.as_deref() == value.as_deref()) {
+        if txn.writes().write_since(*end, &written)?.is_some_and(|last| last.as_deref() == value.as_deref()) {
             let key = [&key(txn, database, REPEATS)[..], &written[..]].concat();
             put(txn, key, CommandId::default(), Kind::RepeatedWrite(RepeatedWrite { key: written }))?;
         }
@@ -137,12 +137,12 @@ impl<'t> Phase<'t> {
 
     /// The first command whose writes in `span` have no copies. A statement that ends a phase does not copy the storage that it fills.
     pub fn first_uncopied(&self, span: &Span) -> SqlResult<CommandId> {
-        if !self.txn.owns(span) {
+        if !self.txn.writes().owns(span) {
             return Ok(self.first_command);
         }
         let prefix = key(self.txn, self.database, COPIES);
         let [start, end] = [&span.start, &span.end].map(|key| Key::from([&prefix[..], &key[..]].concat()));
-        let copies = self.txn.writes_since(CommandId::default(), &Span::new(start, end), 1)?.entries;
+        let copies = self.txn.writes().writes_since(CommandId::default(), &Span::new(start, end), 1)?.entries;
         Ok(if copies.is_empty() { CommandId::default() } else { self.first_command })
     }
 
@@ -153,7 +153,7 @@ impl<'t> Phase<'t> {
 
     /// The command that follows the noted rewrite into `storage`.
     pub fn after_rewrite(&self, storage: TableId) -> SqlResult<Option<CommandId>> {
-        Ok(self.txn.first_writer(&Key::from(self.rewrite_key(storage)))?)
+        Ok(self.txn.writes().first_writer(&Key::from(self.rewrite_key(storage)))?)
     }
 
     fn rewrite_key(&self, storage: TableId) -> Vec<u8> {
@@ -184,7 +184,7 @@ impl<'t> Phase<'t> {
 /// The first command after each phase that has ended.
 fn phase_ends(txn: &Transaction, database: Oid) -> SqlResult<Vec<CommandId>> {
     let mut ends = Vec::new();
-    while let Some(command) = txn.first_writer(&Key::from(end_key(txn, database, ends.len() as u32)))? {
+    while let Some(command) = txn.writes().first_writer(&Key::from(end_key(txn, database, ends.len() as u32)))? {
         ends.push(command);
     }
     Ok(ends)
@@ -205,5 +205,5 @@ fn key(txn: &Transaction, database: Oid, sequence: u64) -> Vec<u8> {
 
 fn put(txn: &Transaction, key: Vec<u8>, command: CommandId, kind: Kind) -> SqlResult<()> {
     let note = Note { command: command.0, kind: Some(kind) };
-    Ok(txn.put(key.into(), Some(note.encode_to_vec().into()), false)?)
+    Ok(txn.writes().put(key.into(), Some(note.encode_to_vec().into()), false)?)
 }

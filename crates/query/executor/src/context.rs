@@ -113,7 +113,7 @@ impl Context {
     pub fn may_reduce_fetched_rows(&self, scan: &planner::plan::Scan) -> bool {
         (scan.statistics.is_some() || self.fast_paths().are_eager())
             && !scan.ordered
-            && !self.txn().shares_requests()
+            && !self.txn().reads().shares_requests()
             && scan.table.storage().is_some_and(|storage| !storage.may_have_base())
             && scan.columns.iter().all(|column| catalog::SystemColumn::of(*column).is_none())
     }

@@ -86,16 +86,16 @@ impl<'t> LargeObjects<'t> {
 
     fn pages(self, oid: Oid, numbers: Range<u64>) -> txn::Scan {
         let [start, end] = [numbers.start, numbers.end].map(|number| self.key(LargeObject::PAGES, oid, Some(number)));
-        self.txn.scan(ScanSpec::new(self.snapshot, Span::new(start, end)))
+        self.txn.reads().scan(ScanSpec::new(self.snapshot, Span::new(start, end)))
     }
 
     async fn get(self, key: Key, lock: Option<LockSpec>) -> SqlResult<Option<Bytes>> {
-        Ok(self.txn.get(self.snapshot, &[key], lock).await?.pop().flatten())
+        Ok(self.txn.reads().get(self.snapshot, &[key], lock).await?.pop().flatten())
     }
 
     fn put(self, key: Key, value: Option<Bytes>) -> SqlResult<()> {
         let is_deleted = value.is_none();
-        Ok(self.txn.put(key, value, is_deleted)?)
+        Ok(self.txn.writes().put(key, value, is_deleted)?)
     }
 
     pub async fn find(self, oid: Oid) -> SqlResult<Option<LargeObject>> {
@@ -142,7 +142,7 @@ impl<'t> LargeObjects<'t> {
     pub async fn lock(self, oid: Oid) -> SqlResult<LockedObject<'t>> {
         let (store, key) = (self.at(self.snapshot.with_own_writes()), self.key(LargeObject::METADATA, oid, None));
         // A stream of writes to one object sends no request after the first.
-        let lock = self.txn.first_writer(&key)?.is_none().then_some(EXCLUSIVE);
+        let lock = self.txn.writes().first_writer(&key)?.is_none().then_some(EXCLUSIVE);
         let stored = store.get(key, lock).await?.ok_or_else(|| no_such_object(oid))?;
         Ok(LockedObject { store, oid, metadata: LargeObject::from_bytes(&stored)? })
     }

@@ -47,7 +47,7 @@ struct Queued<T> {
 pub fn may_start(ctx: &Context, running: usize) -> bool {
     let (knobs, memory) = (ctx.shared.env.knobs(), &ctx.shared.memory);
     knobs.caches.has(env::Caching::ScanTasks)
-        && !ctx.txn().shares_requests()
+        && !ctx.txn().reads().shares_requests()
         && running < knobs.scan_tasks
         && memory.available_bytes() >= SPARE_BYTES_MIN
         && has_room(memory)

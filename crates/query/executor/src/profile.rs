@@ -80,7 +80,7 @@ pub(crate) struct Measurement(Mono, ReadCounts);
 
 impl Measurement {
     pub fn begin(ctx: &Context) -> Measurement {
-        Measurement(ctx.shared.env.now(), ctx.txn().reads_sent())
+        Measurement(ctx.shared.env.now(), ctx.txn().reads().counts())
     }
 }
 
@@ -92,7 +92,7 @@ impl Recorder {
         let poll = std::future::poll_fn(|task| {
             let began = waiting.take().unwrap_or_else(|| Measurement::begin(ctx));
             let outcome = Pin::new(&mut call).poll(task);
-            match outcome.is_ready() || ctx.txn().shares_requests() {
+            match outcome.is_ready() || ctx.txn().reads().shares_requests() {
                 true => self.add_since(ctx, began),
                 false => waiting = Some(began),
             }
@@ -102,7 +102,7 @@ impl Recorder {
     }
 
     pub fn add_since(&self, ctx: &Context, Measurement(time, reads): Measurement) {
-        let (time, reads) = (ctx.shared.env.now().since(time), ctx.txn().reads_sent().since(reads));
+        let (time, reads) = (ctx.shared.env.now().since(time), ctx.txn().reads().counts().since(reads));
         self.profile.update(self.plan, |actual, _| {
             actual.time += time;
             actual.requests += reads.requests;
@@ -160,7 +160,7 @@ impl Operator for Instrumented {
             recorder.record(skipped as u64, Duration::ZERO);
             // If runs share requests, the time and the reads since `began` include those of the other runs, so they are
             // not added.
-            if !ctx.txn().shares_requests() {
+            if !ctx.txn().reads().shares_requests() {
                 recorder.add_since(ctx, began);
             }
             Ok(skipped)

@@ -89,7 +89,7 @@ impl RowLocks {
         lock: LockSpec,
         wants_all: bool,
     ) -> SqlResult<Vec<Locked>> {
-        let found = ctx.txn().get(ctx.snapshot(), keys, Some(lock)).await;
+        let found = ctx.txn().reads().get(ctx.snapshot(), keys, Some(lock)).await;
         let error = match found.map_err(SqlError::from) {
             Ok(found) => {
                 found.iter().flatten().for_each(|row| ctx.note_stored_row(row));
@@ -130,9 +130,9 @@ impl RowLocks {
     /// `None` if one of the rows may have got another key.
     async fn recheck(&self, ctx: &Context, keys: &[Key], lock: LockSpec) -> SqlResult<Option<Vec<Locked>>> {
         env::probe!("rows_were_rechecked");
-        let read = ctx.txn().get(ctx.snapshot(), keys, None).await?;
+        let read = ctx.txn().reads().get(ctx.snapshot(), keys, None).await?;
         // Like a constraint check, this reads the latest version, and the transaction commits above it.
-        let newest = ctx.txn().get_latest(ctx.snapshot(), keys, Some(lock)).await?;
+        let newest = ctx.txn().reads().get_latest(ctx.snapshot(), keys, Some(lock)).await?;
         newest.iter().flatten().for_each(|row| ctx.note_stored_row(row));
         let gone: BTreeSet<&Key> = keys.iter().zip(&newest).filter(|(_, row)| row.is_none()).map(|it| it.0).collect();
         // SKIP LOCKED may skip a row that another transaction has just changed.

@@ -300,7 +300,7 @@ impl Scan {
         is_short
             && self.lock.is_none()
             && self.demand.rows() == usize::MAX
-            && ctx.txn().is_on_single_node()
+            && ctx.txn().reads().is_on_single_node()
             && filter.any(&mut |part| matches!(part, Expr::Param { .. }))
     }
 
@@ -403,7 +403,7 @@ fn reader_of(access: &mut Option<Access>) -> &mut Reader {
 pub async fn lock(ctx: &Context, rows: &mut Vec<KeyedRow>, mode: LockMode, wait: LockWait) -> SqlResult<()> {
     let keys: Vec<Key> = rows.iter().map(|row| row.key.clone()).collect();
     let lock = LockSpec { mode, wait, absent_too: false };
-    let found = ctx.txn().get(ctx.snapshot(), &keys, Some(lock)).await?;
+    let found = ctx.txn().reads().get(ctx.snapshot(), &keys, Some(lock)).await?;
     found.iter().flatten().for_each(|row| ctx.note_stored_row(row));
     let mut found = found.into_iter();
     // No row has a newer version, or the request would have failed with a statement retry.

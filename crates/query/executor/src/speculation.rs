@@ -1,6 +1,6 @@
 //! Does work ahead of the consumer, in the requests of the work that it needs now.
 //!
-//! Of a list of futures only the first is sure to be needed. The others run beside it ([`txn::Transaction::together`]) while
+//! Of a list of futures only the first is sure to be needed. The others run beside it ([`txn::Reads::together`]) while
 //! that is cheap. One that finds a limit exceeded is dropped with all after it, and the caller repeats them in their turn.
 
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
@@ -46,11 +46,13 @@ pub async fn run_ahead<F: Future>(ctx: &Context, futures: Vec<F>) -> Vec<F::Outp
     for (position, future) in futures.into_iter().enumerate() {
         limited.push(allowance.run(position, future));
     }
-    ctx.txn().together(limited).await.into_iter().map_while(|result| result).collect()
+    ctx.txn().reads().together(limited).await.into_iter().map_while(|result| result).collect()
 }
 
 fn bytes_used(ctx: &Context) -> usize {
-    ctx.shared.memory.used_bytes() + ctx.txn().reads_sent().bytes as usize + KEY_COPIES * ctx.shared.pace.key_bytes()
+    ctx.shared.memory.used_bytes()
+        + ctx.txn().reads().counts().bytes as usize
+        + KEY_COPIES * ctx.shared.pace.key_bytes()
 }
 
 impl Allowance<'_> {

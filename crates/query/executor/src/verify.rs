@@ -343,7 +343,7 @@ impl Checker<'_> {
 
     async fn read(&self, keys: &[Key]) -> SqlResult<Vec<Option<Bytes>>> {
         self.ctx.yield_if_due().await?;
-        Ok(self.ctx.txn().get(self.ctx.snapshot().with_own_writes(), keys, None).await?)
+        Ok(self.ctx.txn().reads().get(self.ctx.snapshot().with_own_writes(), keys, None).await?)
     }
 
     fn bad_row(&self, key: &Key, problem: &str) -> SqlError {
@@ -390,7 +390,7 @@ impl Entries {
     }
 
     fn within(ctx: &Context, span: Span) -> Entries {
-        let scan = ctx.txn().scan(ScanSpec::new(ctx.snapshot().with_own_writes(), span));
+        let scan = ctx.txn().reads().scan(ScanSpec::new(ctx.snapshot().with_own_writes(), span));
         Entries { scan, page: Vec::new().into_iter() }
     }
 

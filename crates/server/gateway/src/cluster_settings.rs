@@ -176,7 +176,7 @@ impl ClusterSettings {
 async fn stored_settings(txn: &Transaction) -> SqlResult<Vec<(String, String)>> {
     // Every name begins with a letter.
     let span = Span::new(setting_key(""), setting_key("~"));
-    Ok(txn.scan_span(span).await?.iter().filter_map(|row| parse_setting(&row.key, &row.value)).collect())
+    Ok(txn.reads().scan_span(span).await?.iter().filter_map(|row| parse_setting(&row.key, &row.value)).collect())
 }
 
 #[cfg(test)]

@@ -61,8 +61,8 @@ impl Server {
         txn.begin_statement().await?;
         let key = value_key(sequence.storage);
         let lock = LockSpec { mode: LockMode::Update, wait: LockWait::Block { timeout: None }, absent_too: true };
-        txn.get_latest(txn.snapshot().with_own_writes(), std::slice::from_ref(&key), Some(lock)).await?;
-        txn.put(key, Some(state.encode()), false)?;
+        txn.reads().get_latest(txn.snapshot().with_own_writes(), std::slice::from_ref(&key), Some(lock)).await?;
+        txn.writes().put(key, Some(state.encode()), false)?;
         txn.commit().await.map(drop)
     }
 }

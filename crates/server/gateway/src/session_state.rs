@@ -402,7 +402,7 @@ impl SessionState {
 
     pub fn set_txn(&self, txn: &Transaction, used: &Arc<UsedTables>) {
         self.txn.store(txn.id().0, Ordering::Relaxed);
-        let (handle, used) = (txn.lock_handle(), Arc::downgrade(used));
+        let (handle, used) = (txn.locks().handle(), Arc::downgrade(used));
         *self.open.lock() = Some(OpenTransaction { handle, used, snapshots: Vec::new() });
     }
 

@@ -56,7 +56,7 @@ impl Bases {
         let txn = client.begin(TxnOptions::default()).await?;
         match (txn.link(storage).await?.filter(|link| !link.is_detached), index) {
             (None, _) => {}
-            (Some(_), None) => txn.put(Link::key(storage), None, true)?,
+            (Some(_), None) => txn.writes().put(Link::key(storage), None, true)?,
             (Some(mut link), Some(index)) => {
                 link.bases.iter_mut().for_each(|base| base.indexes.retain(|id| *id != index.0));
                 txn.put_link(&link)?;

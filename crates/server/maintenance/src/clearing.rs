@@ -216,7 +216,7 @@ impl Clearing {
             return Ok(true);
         }
         let txn = self.history.txn.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
-        let (mut scan, mut bytes) = (txn.scan(ScanSpec::new(txn.snapshot(), note.span())), 0);
+        let (mut scan, mut bytes) = (txn.reads().scan(ScanSpec::new(txn.snapshot(), note.span())), 0);
         while bytes < SPLIT_BYTES_MIN {
             let page = scan.next_page().await?;
             if page.is_empty() {
@@ -235,7 +235,7 @@ impl Clearing {
         parse: fn(&[u8]) -> Option<(TableId, Option<IndexId>)>,
     ) -> TxnResult<Vec<Note>> {
         let txn = self.history.txn.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
-        let rows = txn.scan_span(span).await?;
+        let rows = txn.reads().scan_span(span).await?;
         let note = |row: KeyValue| match parse(&row.key) {
             Some((storage, index)) => Ok(Note { key: row.key, at: row.at, storage, index }),
             None => Err(TxnError::Corrupt { what: format!("the key {} of a dropped table", row.key) }),
@@ -259,7 +259,7 @@ impl Clearing {
             let txn = self.history.txn.begin(TxnOptions::default()).await?;
             let keys = [claim_key.clone(), note.key.clone()];
             let lock = LockSpec { mode: LockMode::Update, wait: LockWait::NoWait, absent_too: true };
-            let found = match txn.get(txn.snapshot(), &keys, Some(lock)).await {
+            let found = match txn.reads().get(txn.snapshot(), &keys, Some(lock)).await {
                 Err(TxnError::LockNotAvailable { .. }) => continue,
                 found => found?,
             };
@@ -269,13 +269,13 @@ impl Clearing {
                 continue;
             }
             if found[0].is_some() {
-                txn.put(claim_key, None, true)?;
+                txn.writes().put(claim_key, None, true)?;
                 unlisted_rules::remove(&txn, Vec::from_iter(note.rules_key(Reason::New))).await?;
             } else {
                 probe!("rows_ahead_of_a_failed_commit");
-                txn.put(ahead.dropped, Some(rows::dropped_value()), false)?;
+                txn.writes().put(ahead.dropped, Some(rows::dropped_value()), false)?;
             }
-            txn.put(note.key, None, true)?;
+            txn.writes().put(note.key, None, true)?;
             txn.commit().await?;
         }
         Ok(())
@@ -284,7 +284,7 @@ impl Clearing {
     async fn forget(&self, notes: &[Note]) -> TxnResult<()> {
         let txn = self.history.txn.begin(TxnOptions::default()).await?;
         for note in notes {
-            txn.put(note.key.clone(), None, true)?;
+            txn.writes().put(note.key.clone(), None, true)?;
         }
         let rules = notes.iter().rev().flat_map(|note| [Reason::New, Reason::Dropped].map(|it| note.rules_key(it)));
         unlisted_rules::remove(&txn, rules.flatten().collect()).await?;

@@ -77,7 +77,8 @@ impl SliceAllocator {
     async fn provide_under_lock(&mut self, wanted: &WantedSlices) -> TxnResult<()> {
         let holder = self.txn.begin(TxnOptions::default()).await?.without_protection();
         let key = slices_lock_key(wanted.slices.0);
-        let outcome = match holder.hold(&key, LockMode::AccessExclusive, LockWait::NoWait, Keep::ToTheEnd).await {
+        let outcome = match holder.locks().hold(&key, LockMode::AccessExclusive, LockWait::NoWait, Keep::ToTheEnd).await
+        {
             Ok(_) => self.provide(wanted).await,
             Err(error) => Err(error),
         };

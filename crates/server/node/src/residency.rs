@@ -149,7 +149,7 @@ impl Residency {
         for (storage, (_, rules)) in new {
             let rows = rows::ahead_rows(*storage, None);
             unlisted_rules::add_new(&ahead, *storage, rules)?;
-            ahead.put(rows.note.0, Some(rows.note.1), false)?;
+            ahead.writes().put(rows.note.0, Some(rows.note.1), false)?;
             txn.claim(rows.claim)?;
         }
         ahead.commit().await.map_err(|error| match error {

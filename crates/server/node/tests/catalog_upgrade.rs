@@ -83,7 +83,7 @@ async fn store_as_version_7(node: &Node) {
 
 async fn store(txn: &Transaction, descriptor: &Descriptor) {
     let key = rows::descriptor_key(descriptor.kind(), descriptor.oid());
-    txn.put(key, Some(descriptor.encode().into()), false).unwrap();
+    txn.writes().put(key, Some(descriptor.encode().into()), false).unwrap();
     record_changes(txn, [descriptor.id()]).await.unwrap();
 }
 

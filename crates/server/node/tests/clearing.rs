@@ -30,7 +30,7 @@ fn key(table: u64, row: usize) -> Key {
 async fn write(client: &TxnClient, rows: Vec<(Key, Bytes)>) {
     let txn = client.begin(TxnOptions::default()).await.unwrap();
     for (key, value) in rows {
-        txn.put(key, Some(value), false).unwrap();
+        txn.writes().put(key, Some(value), false).unwrap();
     }
     txn.commit().await.unwrap();
 }
@@ -46,7 +46,7 @@ async fn fill(client: &TxnClient, table: u64, rows: usize) {
 async fn rows_and_versions(client: &TxnClient, span: Span) -> (usize, u64) {
     let txn = client.begin(TxnOptions::default()).await.unwrap();
     let spec = ScanSpec::new(txn.snapshot().with_own_writes(), span.clone());
-    let rows = txn.scan_to_end(spec).await.unwrap().len();
+    let rows = txn.reads().scan_to_end(spec).await.unwrap().len();
     let (mut from, mut versions) = (span.start, 0);
     while from < span.end {
         let RangeReply::Admin(AdminReply::Measured { versions: more, .. }) =

@@ -58,7 +58,7 @@ const SERIALIZABLE: TxnOptions = TxnOptions {
 
 pub async fn write(cluster: &Cluster, index: usize, name: &str, value: &str) {
     let txn = cluster.node(index).txn().begin(SERIALIZABLE).await.unwrap();
-    txn.put(key(name), Some(Bytes::copy_from_slice(value.as_bytes())), false).unwrap();
+    txn.writes().put(key(name), Some(Bytes::copy_from_slice(value.as_bytes())), false).unwrap();
     txn.commit().await.unwrap();
 }
 
@@ -68,7 +68,7 @@ pub async fn read(cluster: &Cluster, index: usize, name: &str) -> Option<String>
 
 async fn read_as_of(cluster: &Cluster, index: usize, name: &str, as_of: Option<Timestamp>) -> Option<String> {
     let txn = cluster.node(index).txn().begin(TxnOptions { as_of, ..SERIALIZABLE }).await.unwrap();
-    let found = txn.get(txn.snapshot(), &[key(name)], None).await.unwrap();
+    let found = txn.reads().get(txn.snapshot(), &[key(name)], None).await.unwrap();
     txn.commit().await.unwrap();
     found[0].as_ref().map(|value| String::from_utf8(value.to_vec()).unwrap())
 }
@@ -214,7 +214,7 @@ async fn requests_go_around_a_broken_link() {
 
 async fn lock(txn: &Transaction, name: &str) -> Result<(), TxnError> {
     let spec = LockSpec { mode: LockMode::Update, wait: LockWait::Block { timeout: None }, absent_too: true };
-    match txn.get(txn.snapshot(), &[key(name)], Some(spec)).await {
+    match txn.reads().get(txn.snapshot(), &[key(name)], Some(spec)).await {
         Ok(_) | Err(TxnError::StatementRestart { .. }) => Ok(()),
         Err(error) => Err(error),
     }
@@ -242,11 +242,11 @@ async fn a_cycle_through_a_queue_over_two_nodes_aborts_no_transaction() {
     let first = cluster.node(1).txn().begin(SERIALIZABLE).await.unwrap();
     let second = cluster.node(2).txn().begin(SERIALIZABLE).await.unwrap();
     let wait = LockWait::Block { timeout: None };
-    holder.hold(&key("a"), LockMode::RowExclusive, wait, txn::Keep::ToTheEnd).await.unwrap();
+    holder.locks().hold(&key("a"), LockMode::RowExclusive, wait, txn::Keep::ToTheEnd).await.unwrap();
     lock(&second, "z").await.unwrap();
     let take = |txn: Transaction, seconds: u64, key: Key, mode: LockMode| async move {
         tokio::time::sleep(Duration::from_secs(seconds)).await;
-        let outcome = txn.hold(&key, mode, wait, txn::Keep::ToTheEnd).await.map(drop);
+        let outcome = txn.locks().hold(&key, mode, wait, txn::Keep::ToTheEnd).await.map(drop);
         txn.rollback().await;
         outcome
     };
@@ -310,7 +310,7 @@ async fn ranges_split_by_size(nodes: usize) {
     for batch in 0..10 {
         let txn = cluster.node(0).txn().begin(SERIALIZABLE).await.unwrap();
         for row in 0..20 {
-            txn.put(key(&format!("{batch:02}/{row:02}")), Some(Bytes::from(value.clone())), false).unwrap();
+            txn.writes().put(key(&format!("{batch:02}/{row:02}")), Some(Bytes::from(value.clone())), false).unwrap();
         }
         txn.commit().await.unwrap();
     }

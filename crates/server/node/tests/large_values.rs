@@ -24,12 +24,12 @@ const BESIDE: [&str; 6] = [
 /// The row, followed by the chunks.
 async fn stored(client: &TxnClient) -> Vec<KeyValue> {
     let txn = client.begin(TxnOptions::default()).await.unwrap();
-    txn.scan_span(Span::new(table_span(FIRST_USER_TABLE).start, Key::MAX)).await.unwrap()
+    txn.reads().scan_span(Span::new(table_span(FIRST_USER_TABLE).start, Key::MAX)).await.unwrap()
 }
 
 async fn overwrite(client: &TxnClient, key: Key, value: Option<bytes::Bytes>) {
     let txn = client.begin(TxnOptions::default()).await.unwrap();
-    txn.put(key, value, true).unwrap();
+    txn.writes().put(key, value, true).unwrap();
     txn.commit().await.unwrap();
 }
 

@@ -59,13 +59,13 @@ const OPTIONS: TxnOptions = TxnOptions {
 
 async fn write(process: &Process, value: &'static str) {
     let txn = process.node().txn().begin(OPTIONS).await.unwrap();
-    txn.put(key(), Some(Bytes::from_static(value.as_bytes())), false).unwrap();
+    txn.writes().put(key(), Some(Bytes::from_static(value.as_bytes())), false).unwrap();
     txn.commit().await.unwrap();
 }
 
 async fn read(process: &Process) -> Option<Bytes> {
     let txn = process.node().txn().begin(OPTIONS).await.unwrap();
-    let found = txn.get(txn.snapshot(), &[key()], None).await.unwrap();
+    let found = txn.reads().get(txn.snapshot(), &[key()], None).await.unwrap();
     found.into_iter().next().flatten()
 }
 

@@ -38,7 +38,7 @@ async fn a_transaction_without_a_session_outlasts_the_retention() {
     let txn = cluster.node(0).txn().begin(TxnOptions::default()).await.unwrap();
     write(&cluster, 0, "a", "new").await;
     tokio::time::sleep(Duration::from_secs(10)).await;
-    assert_eq!(txn.get(txn.snapshot(), &[key("a")], None).await.unwrap(), [Some(Bytes::from("old"))]);
+    assert_eq!(txn.reads().get(txn.snapshot(), &[key("a")], None).await.unwrap(), [Some(Bytes::from("old"))]);
     drop(txn);
     until("collecting", || versions(&cluster) == 1).await;
 }
@@ -88,7 +88,7 @@ async fn the_record_of_a_dead_gateway_is_collected_after_its_intents() {
         });
         let txn = cluster.node(2).txn().begin(TxnOptions::default()).await.unwrap();
         for name in ["a", "z"] {
-            txn.put(key(name), Some(Bytes::from("written")), false).unwrap();
+            txn.writes().put(key(name), Some(Bytes::from("written")), false).unwrap();
         }
         let query = RecordRequest { txn: txn.id(), anchor: key("a"), op: RecordOp::Query { wait: Duration::ZERO } };
         txn.commit().await.unwrap();

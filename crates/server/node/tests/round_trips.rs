@@ -31,12 +31,12 @@ async fn begin(client: &TxnClient) -> Transaction {
 }
 
 fn put(txn: &Transaction, name: &str, value: &'static str) {
-    txn.put(key(name), Some(Bytes::from(value)), false).unwrap();
+    txn.writes().put(key(name), Some(Bytes::from(value)), false).unwrap();
 }
 
 async fn lock(txn: &Transaction, name: &str) -> TxnResult<Bytes> {
     let lock = LockSpec { mode: LockMode::Update, wait: LockWait::Block { timeout: None }, absent_too: false };
-    Ok(txn.get(txn.snapshot(), &[key(name)], Some(lock)).await?.remove(0).expect("the row exists"))
+    Ok(txn.reads().get(txn.snapshot(), &[key(name)], Some(lock)).await?.remove(0).expect("the row exists"))
 }
 
 #[tokio::test(start_paused = true)]
@@ -57,7 +57,7 @@ async fn a_single_node_commits_over_ranges_without_intents() {
     lock(&writer, "c").await.unwrap();
     ["a", "b"].into_iter().for_each(|name| put(&writer, name, "new"));
     let reader = begin(client).await;
-    reader.get(reader.snapshot(), &[key("b")], None).await.unwrap();
+    reader.reads().get(reader.snapshot(), &[key("b")], None).await.unwrap();
     assert!(writer.commit().await.unwrap() > reader.timestamp().at);
     assert_eq!(counts(), [commits + 1, intents, pushes + 1]);
 
@@ -133,7 +133,10 @@ async fn a_read_of_the_newest_version_sees_every_acknowledged_commit() {
         txn.commit().await.unwrap();
         for node in cluster.running() {
             let reader = node.txn().begin_undated(known, TxnOptions::default());
-            assert_eq!(reader.get(reader.snapshot(), &[key("a")], None).await.unwrap(), [Some(Bytes::from(value))]);
+            assert_eq!(
+                reader.reads().get(reader.snapshot(), &[key("a")], None).await.unwrap(),
+                [Some(Bytes::from(value))]
+            );
         }
     }
 }

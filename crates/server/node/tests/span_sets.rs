@@ -26,7 +26,7 @@ async fn interleave(cluster: &Cluster) -> Client {
     let (client, txns) = (connect(cluster.node(0)).await, cluster.node(0).txn());
     execute(&client, &[TABLES]).await;
     let txn = txns.begin(TxnOptions::default()).await.unwrap();
-    let rows = txn.scan_span(Span::new(system_span().end, Key::MAX)).await.unwrap();
+    let rows = txn.reads().scan_span(Span::new(system_span().end, Key::MAX)).await.unwrap();
     let span = |(start, end): (usize, usize)| Span::new(rows[start].key.clone(), rows[end].key.clone());
     txns.split_off([(10, 20), (30, 40), (50, 70), (80, 90)].into_iter().map(span).collect()).await.unwrap();
     sleep(Duration::from_secs(3)).await;

@@ -29,7 +29,7 @@ const LOG: u8 = 4;
 async fn keys_in(client: &TxnClient, section: u8) -> Vec<Key> {
     let txn = client.begin(TxnOptions::default()).await.unwrap();
     let spec = ScanSpec::new(txn.snapshot(), Span::new(table_span(FIRST_USER_TABLE).start, Key::MAX));
-    let entries = txn.scan_many(vec![spec]).await.unwrap().concat();
+    let entries = txn.reads().scan_many(vec![spec]).await.unwrap().concat();
     let prefix = [index_prefix(&entries.last().unwrap().key).unwrap(), &[section]].concat();
     entries.into_iter().map(|entry| entry.key).filter(|key| key.starts_with(&prefix)).collect()
 }
@@ -129,7 +129,7 @@ async fn check_table_notices_a_lost_key() {
     for section in [LOG, NODES, LOCATIONS] {
         let key = keys_in(&client, section).await.remove(0);
         let txn = client.begin(TxnOptions::default()).await.unwrap();
-        txn.put(key, None, true).unwrap();
+        txn.writes().put(key, None, true).unwrap();
         txn.commit().await.unwrap();
         assert_eq!(session.simple_query("CHECK TABLE item").await.unwrap_err().code().unwrap().code(), "XX002");
         run(&session, "REINDEX INDEX near; CHECK TABLE item").await;

@@ -49,7 +49,7 @@ impl Cursor {
     /// The cursor just past the deleted rows, so that scans do not walk over their tombstones.
     pub async fn after_trimmed(txn: &Transaction) -> TxnResult<Cursor> {
         let key = trimmed_key();
-        let mut values = txn.get(txn.snapshot(), std::slice::from_ref(&key), None).await?;
+        let mut values = txn.reads().get(txn.snapshot(), std::slice::from_ref(&key), None).await?;
         let value = values.pop().flatten().unwrap_or_default();
         let trimmed = TrimmedPositions::decode(value).map_err(|_| corrupt(&key))?;
         let position = |GatewayPosition { node, epoch, sequence }| (NodeId(node), Position { epoch, sequence });
@@ -98,7 +98,7 @@ impl Cursor {
 }
 
 pub(crate) fn append(txn: &Transaction, node: NodeId, position: Position, batch: &NotificationBatch) -> TxnResult<()> {
-    txn.put(key(node, position), Some(batch.encode_to_vec().into()), false)
+    txn.writes().put(key(node, position), Some(batch.encode_to_vec().into()), false)
 }
 
 /// Begins a transaction that only writes the log. It has no reads to refresh, so it does not fail for a conflict.
@@ -120,18 +120,18 @@ pub(crate) async fn trim(client: &TxnClient) -> TxnResult<()> {
     expired.retain(|entry| complete_until(entry.committed_at).unix_ms() < now.unix_ms());
     for entries in expired.chunks(TRIM_BATCH_ROWS) {
         let deleting = begin_write(client).await?;
-        entries.iter().try_for_each(|entry| deleting.put(key(entry.node, entry.position), None, true))?;
+        entries.iter().try_for_each(|entry| deleting.writes().put(key(entry.node, entry.position), None, true))?;
         deleting.commit().await?;
     }
     if !expired.is_empty() {
         cursor.advance(&expired);
-        txn.put(trimmed_key(), Some(cursor.encode().into()), false)?;
+        txn.writes().put(trimmed_key(), Some(cursor.encode().into()), false)?;
     }
     txn.commit().await.map(drop)
 }
 
 async fn scan(txn: &Transaction, span: Span) -> TxnResult<Vec<Entry>> {
-    txn.scan_span(span).await?.iter().map(|row| decode(row).ok_or_else(|| corrupt(&row.key))).collect()
+    txn.reads().scan_span(span).await?.iter().map(|row| decode(row).ok_or_else(|| corrupt(&row.key))).collect()
 }
 
 fn key(node: NodeId, position: Position) -> Key {

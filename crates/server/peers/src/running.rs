@@ -59,7 +59,7 @@ impl Running {
     }
 
     pub async fn commit(&self, txn: Transaction) -> TxnResult<Timestamp> {
-        if !txn.is_id_revealed() {
+        if !txn.locks().is_id_revealed() {
             return txn.commit().await;
         }
         let in_flight = InFlight(self, txn.id());
@@ -74,7 +74,7 @@ impl Running {
 
     /// The list of prepared transactions takes over from this node at the timestamp of its entry.
     pub async fn prepare(&self, txn: Transaction, preparation: Preparation) -> Result<(), NotPrepared> {
-        if !txn.is_id_revealed() {
+        if !txn.locks().is_id_revealed() {
             return txn.prepare(preparation).await.map(drop);
         }
         let in_flight = InFlight(self, txn.id());

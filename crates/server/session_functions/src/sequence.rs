@@ -279,7 +279,10 @@ impl Functions {
         }
         let is_contested = self.is_contested(ctx, oid);
         if is_contested {
-            ctx.txn().hold(&table_lock_key(oid), LOCK_MODE, LockWait::Block { timeout: None }, Keep::ToTheEnd).await?;
+            ctx.txn()
+                .locks()
+                .hold(&table_lock_key(oid), LOCK_MODE, LockWait::Block { timeout: None }, Keep::ToTheEnd)
+                .await?;
         }
         let may_be_outdated = is_contested || self.has_seen_locks_end();
         self.sequences.lock().may_be_outdated |= may_be_outdated;

@@ -51,10 +51,10 @@ async fn damaged_table(damage: impl FnOnce(&[KeyValue]) -> Writes) -> Session {
     };
     let span = Span::new(prefix(FIRST_USER_TABLE.0), prefix(u64::from(u32::MAX)));
     let txn = below.client(NodeId(1)).begin(TxnOptions::default()).await.unwrap();
-    let entries = txn.scan(ScanSpec::new(txn.snapshot(), span)).next_page().await.unwrap();
+    let entries = txn.reads().scan(ScanSpec::new(txn.snapshot(), span)).next_page().await.unwrap();
     assert_eq!(entries.len(), 6);
     for (key, value) in damage(&entries) {
-        txn.put(key, value, true).unwrap();
+        txn.writes().put(key, value, true).unwrap();
     }
     txn.commit().await.unwrap();
     session

@@ -99,7 +99,12 @@ async fn a_validated_check_saves_the_scan() {
 /// The number of storage ids and indexes that await garbage collection.
 async fn count_dropped(server: &Server) -> usize {
     let txn = server.catalogs().client().begin(TxnOptions::default()).await.unwrap();
-    txn.scan(ScanSpec::new(txn.snapshot(), catalog_store::rows::dropped_span())).next_page().await.unwrap().len()
+    txn.reads()
+        .scan(ScanSpec::new(txn.snapshot(), catalog_store::rows::dropped_span()))
+        .next_page()
+        .await
+        .unwrap()
+        .len()
 }
 
 struct Runner {

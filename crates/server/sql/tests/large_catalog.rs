@@ -20,7 +20,9 @@ async fn create_without_record(server: &Server, numbers: std::ops::Range<u32>) {
         table.database = catalog.database("cairn").unwrap().oid;
         table.columns[0].default = Some(catalog::StoredExpr::from_text("1 + 1"));
         let descriptor = Descriptor::from(table);
-        txn.put(descriptor_key(descriptor.kind(), descriptor.oid()), Some(descriptor.encode().into()), false).unwrap();
+        txn.writes()
+            .put(descriptor_key(descriptor.kind(), descriptor.oid()), Some(descriptor.encode().into()), false)
+            .unwrap();
     }
     txn.mark_catalog_change(catalog_version_key());
     txn.commit().await.unwrap();

@@ -11,7 +11,7 @@ use crate::support::{connect, run, server};
 
 async fn write_catalog_row(server: &Server, key: Key, value: Vec<u8>) {
     let txn = server.catalogs().client().begin(TxnOptions::default()).await.unwrap();
-    txn.put(key, Some(value.into()), false).unwrap();
+    txn.writes().put(key, Some(value.into()), false).unwrap();
     txn.mark_catalog_change(catalog_version_key());
     txn.commit().await.unwrap();
 }

@@ -94,7 +94,7 @@ async fn notifications_continue_after_the_log_is_trimmed() {
     let rows = async || {
         let txn = below.client(NodeId(1)).begin(TxnOptions::default()).await.unwrap();
         let spec = ScanSpec::new(txn.snapshot(), index_span(TableId(9), IndexId::PRIMARY));
-        txn.scan(spec).next_page().await.unwrap().len()
+        txn.reads().scan(spec).next_page().await.unwrap().len()
     };
     let mut session = connect(&server).await;
     run(&mut session, "NOTIFY c, 'old'").await.unwrap();

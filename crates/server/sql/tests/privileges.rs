@@ -354,7 +354,7 @@ async fn a_table_of_an_earlier_release_is_open_until_it_is_revoked() {
     let mut table = newest().descriptors().find(is_table).expect("the table exists").clone();
     table.set_acl(Acl::LEGACY);
     let txn = server.catalogs().client().begin(TxnOptions::default()).await.unwrap();
-    txn.put(descriptor_key(table.kind(), table.oid()), Some(table.encode().into()), false).unwrap();
+    txn.writes().put(descriptor_key(table.kind(), table.oid()), Some(table.encode().into()), false).unwrap();
     catalog_store::record_changes(&txn, [table.id()]).await.unwrap();
     txn.commit().await.unwrap();
 

@@ -273,7 +273,7 @@ impl StatisticsStore {
     async fn load(&self, entries: &[Arc<StatisticsEntry>]) -> TxnResult<()> {
         let txn = self.begin_reading().await?;
         let keys: Vec<Key> = entries.iter().map(|entry| key_of(entry.storage)).collect();
-        for (entry, value) in entries.iter().zip(txn.get(txn.snapshot(), &keys, None).await?) {
+        for (entry, value) in entries.iter().zip(txn.reads().get(txn.snapshot(), &keys, None).await?) {
             entry
                 .set_loaded(value.and_then(|value| TableStatistics::decode(&value)), self.open_writer(entry).is_some());
         }
@@ -282,7 +282,7 @@ impl StatisticsStore {
 
     async fn load_all(&self) -> TxnResult<()> {
         let txn = self.begin_reading().await?;
-        let mut scan = txn.scan(ScanSpec::new(txn.snapshot(), span()));
+        let mut scan = txn.reads().scan(ScanSpec::new(txn.snapshot(), span()));
         while let page @ [_, ..] = &scan.next_page().await?[..] {
             let stored = page.iter().filter_map(|row| parse_key(&row.key).zip(TableStatistics::decode(&row.value)));
             for (storage, statistics) in stored {
@@ -298,8 +298,8 @@ impl StatisticsStore {
         txn.begin_statement().await?;
         let key = key_of(storage);
         let lock = LockSpec { mode: LockMode::Update, wait: LockWait::Block { timeout: None }, absent_too: true };
-        txn.get_latest(txn.snapshot(), std::slice::from_ref(&key), Some(lock)).await?;
-        txn.put(key, value.map(Into::into), false)?;
+        txn.reads().get_latest(txn.snapshot(), std::slice::from_ref(&key), Some(lock)).await?;
+        txn.writes().put(key, value.map(Into::into), false)?;
         txn.commit().await.map(drop)
     }
 

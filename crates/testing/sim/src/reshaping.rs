@@ -54,7 +54,7 @@ fn inner_spans() -> SpanSet {
 impl Reshaping {
     async fn run(&self) -> TxnResult<()> {
         let txn = self.node.txn().begin(TxnOptions::default()).await?;
-        (0..ROWS).try_for_each(|number| txn.put(row(number), Some(Bytes::from_static(b"row")), false))?;
+        (0..ROWS).try_for_each(|number| txn.writes().put(row(number), Some(Bytes::from_static(b"row")), false))?;
         txn.commit().await?;
         self.node.txn().split_off(inner_spans()).await?;
         if let Some(left) = self.move_a_replica().await? {
@@ -98,7 +98,7 @@ impl Reshaping {
         self.node.txn().move_leader(&row(2), node).await?;
         self.world.sleep(POLL).await;
         let txn = self.node.txn().begin(TxnOptions::default()).await?;
-        let count = txn.scan_span(table_span(TABLE)).await?.len();
+        let count = txn.reads().scan_span(table_span(TABLE)).await?.len();
         if count != usize::from(ROWS) {
             self.world.violation("reshaping", format!("{node} has {count} of {ROWS} rows after a replica has left it"));
         }
@@ -109,9 +109,9 @@ impl Reshaping {
         let options = TxnOptions { isolation: Isolation::ReadCommitted, ..TxnOptions::default() };
         let txn = self.node.txn().begin(options).await?;
         let lock = LockSpec { mode: LockMode::Update, wait: LockWait::Block { timeout: None }, absent_too: true };
-        txn.get(txn.snapshot(), &[row(1)], Some(lock)).await?;
+        txn.reads().get(txn.snapshot(), &[row(1)], Some(lock)).await?;
         self.node.move_spans(inner_spans(), row(0)).await?;
-        txn.put(row(1), Some(Bytes::from_static(b"merged")), true)?;
+        txn.writes().put(row(1), Some(Bytes::from_static(b"merged")), true)?;
         txn.commit().await.map(drop)
     }
 }

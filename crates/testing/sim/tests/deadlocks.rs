@@ -11,7 +11,7 @@ use crate::support::{MINUTE, form, gateway, key};
 
 async fn lock(txn: &Transaction, name: &str) -> TxnResult<()> {
     let spec = LockSpec { mode: LockMode::Update, wait: LockWait::Block { timeout: None }, absent_too: true };
-    txn.get(txn.snapshot(), &[key(name)], Some(spec)).await.map(drop)
+    txn.reads().get(txn.snapshot(), &[key(name)], Some(spec)).await.map(drop)
 }
 
 /// A transaction at a node that has a key locked.
@@ -73,7 +73,9 @@ fn a_commit_does_not_wait_for_its_own_heartbeat() {
         for _ in 0..20 {
             // Too much for one request.
             let commit = gateway.transact(TxnOptions::default(), async |txn| {
-                ["a", "b"].iter().try_for_each(|name| txn.put(key(name), Some(vec![0; 300 << 10].into()), false))
+                ["a", "b"]
+                    .iter()
+                    .try_for_each(|name| txn.writes().put(key(name), Some(vec![0; 300 << 10].into()), false))
             });
             tokio::select! {
                 biased;

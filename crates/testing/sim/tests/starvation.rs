@@ -37,7 +37,7 @@ fn start_readers(world: &World, cluster: &SimCluster, per_ms: u64, name: fn(u64)
 }
 
 async fn get(txn: &Transaction, key: Key) -> TxnResult<Option<Bytes>> {
-    Ok(txn.get(txn.snapshot(), &[key], None).await?.remove(0))
+    Ok(txn.reads().get(txn.snapshot(), &[key], None).await?.remove(0))
 }
 
 /// One transaction at the node that leads neither of the ranges; it must commit.
@@ -67,7 +67,7 @@ fn constantly_read_keys_can_be_written() {
                 let began = world.elapsed();
                 commit(&cluster, isolation, async move |txn| {
                     get(&txn, key("a")).await?;
-                    names.iter().try_for_each(|name| txn.put(key(name), Some(Bytes::from("new")), false))
+                    names.iter().try_for_each(|name| txn.writes().put(key(name), Some(Bytes::from("new")), false))
                 })
                 .await;
                 let took = world.elapsed() - began;
@@ -94,7 +94,7 @@ fn a_long_commit_gets_through_a_range_whose_other_keys_are_read() {
             let rows = || (0..100).map(|row| key(&format!("b{row:02}")));
             let written = value.clone();
             let at = commit(&cluster, isolation, async move |txn| {
-                rows().try_for_each(|key| txn.put(key, Some(written.clone()), false))
+                rows().try_for_each(|key| txn.writes().put(key, Some(written.clone()), false))
             })
             .await;
             // All rows have one commit timestamp, whatever the timestamps of their intents.
@@ -102,7 +102,7 @@ fn a_long_commit_gets_through_a_range_whose_other_keys_are_read() {
                 let options = TxnOptions { as_of: Some(at), ..TxnOptions::default() };
                 let reader = gateway(&cluster, 1);
                 let seen = reader.transact(options, move |txn| async move {
-                    txn.get(txn.snapshot(), &rows().collect::<Vec<_>>(), None).await
+                    txn.reads().get(txn.snapshot(), &rows().collect::<Vec<_>>(), None).await
                 });
                 let Outcome::Committed(seen) = seen.await else { panic!("the past can be read") };
                 assert!(seen.iter().all(|row| (row.as_ref() == Some(&value)) == is_there), "{isolation:?} at {at}");
@@ -126,7 +126,7 @@ fn a_distant_gateway_commits_to_a_range_whose_other_keys_are_read() {
                 if changes_catalog {
                     txn.mark_catalog_change(catalog_version_key());
                 }
-                txn.put(key("a"), Some(Bytes::from("new")), false)
+                txn.writes().put(key("a"), Some(Bytes::from("new")), false)
             });
             let (outcome, took) = (outcome.await, world.elapsed() - began);
             assert!(matches!(outcome, Outcome::Committed(())), "{outcome:?}");

@@ -82,8 +82,8 @@ impl Service {
                 }
                 let (bases, rows) = (bases_of(relocation, at, older, &plan.types), ahead_rows(new, None));
                 ahead.put_link(&Link { storage: new.0, bases, database, parent, is_detached: false })?;
-                ahead.put(rows.note.0, Some(rows.note.1), false)?;
-                txn.put_new(rows.claim, Bytes::new())?;
+                ahead.writes().put(rows.note.0, Some(rows.note.1), false)?;
+                txn.writes().put_new(rows.claim, Bytes::new())?;
             }
         }
         ahead.commit().await?;

@@ -48,7 +48,7 @@ impl Service {
         match piece {
             Piece::Run(rows) => self.txn.ingest(txn.timestamp().at, rows.clone()).await?,
             Piece::Batch(rows) => {
-                rows.iter().try_for_each(|(key, row)| txn.put(key.clone(), row.clone(), row.is_none()))?
+                rows.iter().try_for_each(|(key, row)| txn.writes().put(key.clone(), row.clone(), row.is_none()))?
             }
         }
         txn.assume_placement(constrained)?;

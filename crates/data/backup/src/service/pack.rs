@@ -144,7 +144,7 @@ mod tests {
         for step in 0..50_u8 {
             let (key, value) = (key(step % 4), (step % 7 != 0).then(|| Bytes::from(vec![step])));
             let txn = client.begin(TxnOptions::default()).await.unwrap();
-            txn.put(key.clone(), value.clone(), false).unwrap();
+            txn.writes().put(key.clone(), value.clone(), false).unwrap();
             rows.insert(Bytes::from(key), value);
             moments.push((txn.commit().await.unwrap(), rows.clone()));
         }

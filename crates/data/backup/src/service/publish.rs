@@ -203,9 +203,9 @@ impl Service {
         let drop_all = || async move {
             let update = self.jobs.begin_update(job.lease()).await?;
             for storage in (first_storage..).take(storage_count as usize).map(TableId) {
-                update.txn.put(dropped_key(storage, None), Some(dropped_value()), false)?;
+                update.txn.writes().put(dropped_key(storage, None), Some(dropped_value()), false)?;
                 if has_branches {
-                    update.txn.put(dropped_key(storage.for_branch(), None), Some(dropped_value()), false)?;
+                    update.txn.writes().put(dropped_key(storage.for_branch(), None), Some(dropped_value()), false)?;
                 }
             }
             update.commit().await.map(drop)
@@ -218,7 +218,7 @@ impl Service {
 async fn require_no_large_objects(txn: &Transaction, target: &Catalog) -> SqlResult<()> {
     for database in target.databases() {
         let span = index_span(database.large_object_storage(), LargeObject::METADATA);
-        let mut first = txn.scan(ScanSpec { rows_max: 1, ..ScanSpec::new(txn.snapshot(), span) });
+        let mut first = txn.reads().scan(ScanSpec { rows_max: 1, ..ScanSpec::new(txn.snapshot(), span) });
         if !first.next_page().await?.is_empty() {
             return Err(not_empty(&format!("large objects in database \"{}\"", database.name)));
         }
@@ -252,11 +252,11 @@ async fn write_catalog(txn: &Transaction, restored: &Restored) -> SqlResult<()> 
         [(LockMode::Update, writes.keys().cloned().collect()), (LockMode::KeyShare, referenced)];
     for (mode, keys) in locks.into_iter().filter(|(_, keys)| !keys.is_empty()) {
         let lock = LockSpec { mode, wait: LockWait::Block { timeout: None }, absent_too: true };
-        txn.get(txn.snapshot(), &keys, Some(lock)).await?;
+        txn.reads().get(txn.snapshot(), &keys, Some(lock)).await?;
     }
     for (key, value) in writes {
         let is_deleted = value.is_none();
-        txn.put(key, value, is_deleted)?;
+        txn.writes().put(key, value, is_deleted)?;
     }
     let changed: Vec<_> = restored.replaced.iter().chain(&restored.descriptors).map(Descriptor::id).collect();
     Ok(catalog_store::record_changes(txn, changed).await?)

@@ -51,7 +51,7 @@ pub(super) async fn move_to_database(
         };
         let own = find(&database.settings);
         let text = own.clone().or_else(|| find(&source.settings)).unwrap_or_else(|| built_in.to_owned());
-        let current = txn.get(txn.snapshot(), &[setting_key(name)], None).await?.pop().flatten();
+        let current = txn.reads().get(txn.snapshot(), &[setting_key(name)], None).await?.pop().flatten();
         if own.is_none() && current.unwrap_or_else(|| setting_value(built_in)) != setting_value(&text) {
             database.settings.push((name.to_owned(), text.clone()));
         }
@@ -74,10 +74,10 @@ pub(super) async fn restore(txn: &Transaction, settings: &[(String, String)]) ->
     }
     let keys: Vec<Key> = settings.iter().map(|(name, _)| setting_key(name)).collect();
     let lock = LockSpec { mode: LockMode::Update, wait: LockWait::Block { timeout: None }, absent_too: true };
-    let (current, mut omissions) = (txn.get(txn.snapshot(), &keys, Some(lock)).await?, Vec::new());
+    let (current, mut omissions) = (txn.reads().get(txn.snapshot(), &keys, Some(lock)).await?, Vec::new());
     for ((name, text), current) in settings.iter().zip(current) {
         match current {
-            None => txn.put(setting_key(name), Some(setting_value(text)), false)?,
+            None => txn.writes().put(setting_key(name), Some(setting_value(text)), false)?,
             Some(current) if current == setting_value(text) => {}
             Some(_) => omissions.push(format!("setting {name} = '{text}' (this cluster has its own value)")),
         }

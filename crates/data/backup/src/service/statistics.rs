@@ -34,7 +34,7 @@ pub(super) fn restore(
         };
         // The next ANALYZE must count as newer, whatever the clock of the other cluster was.
         statistics.read_at = txn.timestamp().at;
-        txn.put(key_of(TableId(relocation.new_storage)), Some(statistics.encode_for(table).into()), false)?;
+        txn.writes().put(key_of(TableId(relocation.new_storage)), Some(statistics.encode_for(table).into()), false)?;
         bytes += stored.len();
     }
     Ok((omitted > 0).then(|| format!("the statistics of {omitted} of the tables")))

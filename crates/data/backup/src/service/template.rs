@@ -45,7 +45,7 @@ pub fn copy_database<'a>(
     replaces_plain_oids: bool,
 ) -> BoxFuture<'a, SqlResult<Vec<Descriptor>>> {
     Box::pin(async move {
-        let _untracked = txn.untracked(&[Span::all()]);
+        let _untracked = txn.reads().untracked(&[Span::all()]);
         let Template { reader, catalog: source, database: template } = template;
         let scope = Scope::database(&template.name, Some(name))?;
         let oid_count = select_template(source, catalog, &scope, FIRST_USER_OID, false)?.oid_count;
@@ -64,7 +64,7 @@ pub fn copy_database<'a>(
         let branches = branches.filter(|_| branch::may_branch(&links, template));
         let first =
             ScanSpec { rows_max: 1, ..ScanSpec::new(reader.snapshot(), table_span(template.large_object_storage())) };
-        let has_large_objects = branches.is_some() || !reader.scan(first).next_page().await?.is_empty();
+        let has_large_objects = branches.is_some() || !reader.reads().scan(first).next_page().await?.is_empty();
         let first_storage = match relocations(&copy, has_large_objects, 0).len() {
             0 => 0,
             count => client.oracle().allocate_ids(IdKind::Storage, count as u32).await?,
@@ -94,14 +94,14 @@ async fn names_large_object(reader: &Transaction, template: &DatabaseDescriptor,
         Key::from(key)
     };
     let keys: Vec<Key> = replaced.map(metadata_key).collect();
-    Ok(reader.get(reader.snapshot(), &keys, None).await?.iter().any(Option::is_some))
+    Ok(reader.reads().get(reader.snapshot(), &keys, None).await?.iter().any(Option::is_some))
 }
 
 /// Fails if the transaction has written to one of the template's `storages`. Its writes need not form a consistent state with
 /// its snapshot: their checks may be pending, or may have read newer rows.
 fn require_committed_rows(reader: &Transaction, storages: &[TableId]) -> SqlResult<()> {
     for storage in storages {
-        if !reader.writes_since(CommandId::default(), &table_span(*storage), 1)?.entries.is_empty() {
+        if !reader.writes().writes_since(CommandId::default(), &table_span(*storage), 1)?.entries.is_empty() {
             return Err(SqlError::not_supported("copying a database in a transaction that has written to it")
                 .with_hint("Commit the transaction first."));
         }
@@ -134,10 +134,10 @@ async fn copy_storage(
         {
             // The stored state may be ahead of the values that were allocated.
             let state = current_state(sequence, client).await?;
-            txn.put(value_key(new), Some(state.encode()), false)?;
+            txn.writes().put(value_key(new), Some(state.encode()), false)?;
             continue;
         }
-        txn.own(table_span(new), Some(ahead_rows(new, None)));
+        txn.writes().own(table_span(new), Some(ahead_rows(new, None)));
         for index in &relocation.indexes {
             let oids = relocation.oids.as_ref().filter(|_| *index == IndexId::PRIMARY.0);
             let has_rows = copy_span(txn, reader, index_span(old, IndexId(*index)), plan, oids).await?;
@@ -158,14 +158,14 @@ async fn copy_span(
     plan: &RestorePlan,
     oids: Option<&OidColumns>,
 ) -> SqlResult<bool> {
-    let (mut scan, mut has_rows) = (reader.scan(ScanSpec::new(reader.snapshot(), span)), false);
+    let (mut scan, mut has_rows) = (reader.reads().scan(ScanSpec::new(reader.snapshot(), span)), false);
     while !scan.has_ended() {
         for row in scan.next_page().await? {
             if oids.is_some_and(|oids| has_oids_outside(&row.value, oids)) {
                 return Err(keeps_old_oids("a large array of regclass or a similar type"));
             }
             let (key, value) = relocate(&row.key, Some(&row.value), plan)?.expect("the span is part of the plan");
-            txn.put(key, value, false)?;
+            txn.writes().put(key, value, false)?;
             has_rows = true;
         }
         txn::yield_now().await;
@@ -182,7 +182,7 @@ async fn copy_statistics(
 ) -> SqlResult<()> {
     let tables: Vec<TableId> = copy.stored_relations().into_keys().collect();
     let keys: Vec<_> = tables.iter().copied().map(key_of).collect();
-    let found = reader.get(reader.snapshot(), &keys, None).await?;
+    let found = reader.reads().get(reader.snapshot(), &keys, None).await?;
     let stored = tables.into_iter().zip(found).filter_map(|(storage, value)| Some((storage, value?))).collect();
     let source = Source { catalog: catalog.clone(), statistics: stored, ..Source::default() };
     // A table that is left out is analysed when it is first used.

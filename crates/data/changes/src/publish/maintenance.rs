@@ -105,7 +105,7 @@ async fn delete_notes(service: &Service) -> SqlResult<()> {
     while let Some(page) = scan.next_page(&service.txn).await? {
         let options = TxnOptions { isolation: Isolation::ReadCommitted, ..TxnOptions::default() };
         let txn = service.txn.begin(options).await?;
-        page.into_iter().try_for_each(|(key, _)| txn.put(key, None, true))?;
+        page.into_iter().try_for_each(|(key, _)| txn.writes().put(key, None, true))?;
         txn.commit().await?;
     }
     Ok(())

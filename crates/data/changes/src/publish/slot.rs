@@ -251,7 +251,7 @@ fn decode(row: bytes::Bytes) -> SqlResult<Slot> {
 
 /// All rows, including those of defunct slots.
 pub(super) async fn read_all(txn: &Transaction) -> SqlResult<Vec<Slot>> {
-    txn.scan_span(span()).await?.into_iter().map(|row| decode(row.value)).collect()
+    txn.reads().scan_span(span()).await?.into_iter().map(|row| decode(row.value)).collect()
 }
 
 /// Creates, changes or deletes a slot in a transaction. `change` gets the slot, unless it is defunct, and the transaction's
@@ -266,12 +266,12 @@ pub(super) async fn update<T>(
         let txn = service.txn.begin(TxnOptions::default()).await?;
         let lock = LockSpec { mode: LockMode::Update, wait: LockWait::Block { timeout: None }, absent_too: true };
         let stored =
-            txn.get(txn.snapshot(), &[key(name)], Some(lock)).await?.pop().flatten().map(decode).transpose()?;
+            txn.reads().get(txn.snapshot(), &[key(name)], Some(lock)).await?.pop().flatten().map(decode).transpose()?;
         let (now, catalog) = (txn.timestamp().at, service.catalogs.at(txn.timestamp(), None).await?);
         let mut slot = stored.clone().filter(|slot| !slot.is_defunct(now, &catalog));
         let result = change(&mut slot, now)?;
         if slot != stored {
-            txn.put(key(name), slot.as_ref().map(|slot| slot.encode_to_vec().into()), slot.is_none())?;
+            txn.writes().put(key(name), slot.as_ref().map(|slot| slot.encode_to_vec().into()), slot.is_none())?;
         }
         txn.commit().await?;
         Ok((result, stored.filter(|stored| slot.is_none_or(|slot| slot.id != stored.id))))

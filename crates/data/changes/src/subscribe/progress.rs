@@ -35,7 +35,7 @@ impl Progress {
 
     /// Lets a table be copied again when it next joins the subscription.
     pub fn forget_table(txn: &Transaction, subscription: Oid, table: Oid) -> SqlResult<()> {
-        Ok(txn.put(key(subscription, table), None, true)?)
+        Ok(txn.writes().put(key(subscription, table), None, true)?)
     }
 
     pub async fn delete(txn: &Transaction, subscription: Oid) -> SqlResult<()> {
@@ -58,16 +58,16 @@ impl Progress {
 
 async fn replace(txn: &Transaction, key: Key, expected: Lsn, new: Lsn) -> SqlResult<()> {
     let lock = LockSpec { mode: LockMode::Update, wait: LockWait::Block { timeout: None }, absent_too: true };
-    let stored = txn.get(txn.snapshot(), std::slice::from_ref(&key), Some(lock)).await?.pop().flatten();
+    let stored = txn.reads().get(txn.snapshot(), std::slice::from_ref(&key), Some(lock)).await?.pop().flatten();
     if stored.map(decode).transpose()?.unwrap_or_default() != expected {
         return Err(SqlError::new(sqlstate::SERIALIZATION_FAILURE, "another worker has applied the same changes"));
     }
-    Ok(txn.put(key, Some(new.0.encode_to_vec().into()), false)?)
+    Ok(txn.writes().put(key, Some(new.0.encode_to_vec().into()), false)?)
 }
 
 async fn rows(txn: &Transaction, subscription: Oid) -> SqlResult<BTreeMap<Oid, Lsn>> {
     let (prefix, mut rows) = (prefix(subscription), BTreeMap::new());
-    for row in txn.scan_span(Span::prefix(prefix.clone().into())).await? {
+    for row in txn.reads().scan_span(Span::prefix(prefix.clone().into())).await? {
         let table = take_uint(&mut &row.key[prefix.len()..]).and_then(|oid| oid.try_into().ok()).map(Oid);
         rows.insert(table.ok_or_else(corrupted)?, decode(row.value)?);
     }

@@ -1,7 +1,7 @@
 //! Writing large, newly created spans ahead of the commit.
 //!
 //! A large commit writes each row three times: to the log, as an intent and as a version. A span that the transaction
-//! [owns](crate::Transaction::own) needs no intents, because it becomes reachable only through the catalog row that the
+//! [owns](crate::BufferedWrites::own) needs no intents, because it becomes reachable only through the catalog row that the
 //! transaction commits afterwards. Its rows are therefore written first, as sorted runs that replicas ingest (rule 48).
 //!
 //! ```text
@@ -23,8 +23,8 @@ use super::runs::{Packing, pack};
 use super::{Commit, REQUEST_BYTES_MAX};
 use crate::buffer::{Batch, Write};
 use crate::error::unexpected;
-use crate::owned::AheadRows;
 use crate::route::Sent;
+use crate::state::owned::AheadRows;
 use crate::{Isolation, TxnClient, TxnError, TxnOptions, TxnResult};
 
 /// The most concurrent requests. A range evaluates the next request while the previous one is synced.
@@ -177,7 +177,7 @@ impl Commit<'_> {
         let txn = self.client().begin(options).await?;
         // A delete can only concern a row that this transaction wrote, so it is skipped.
         let rows = rows.into_iter().filter(|(_, write)| write.value.is_some());
-        txn.put_all(rows.map(|(key, write)| (key, put(write.value))).collect())?;
+        txn.writes().put_all(rows.map(|(key, write)| (key, put(write.value))).collect())?;
         match Box::pin(txn.commit()).await {
             Ok(_) => Ok(()),
             // The rows are unreachable whether or not they were written.

@@ -17,12 +17,13 @@ use rpc::range::{RangeBody, RecordOp, TxnState};
 
 use super::Commit;
 use super::several::Heartbeats;
-use crate::lock_set::{hull, without_overlaps};
+use crate::commit::resolve::record;
+use crate::lock::release;
 use crate::placement_guard::storage_of;
 use crate::prepared::{NotPrepared, Preparation};
-use crate::resolve::record;
 use crate::state::Phase;
-use crate::{Transaction, TxnError, TxnResult, release};
+use crate::state::lock_set::{hull, without_overlaps};
+use crate::{Transaction, TxnError, TxnResult};
 
 /// The most spans that describe where a transaction has intents and locks.
 const EXTENTS_MAX: usize = 64;

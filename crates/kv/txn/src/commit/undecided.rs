@@ -7,8 +7,8 @@ use keyspace::{Key, Timestamp, TxnId};
 use rpc::range::{RecordOp, TxnState};
 use rpc::{KvError, KvResult};
 
-use crate::resolve;
-use crate::resolve::{Written, record, record_in_range};
+use crate::commit::resolve;
+use crate::commit::resolve::{Written, record, record_in_range};
 use crate::shared::Client;
 use crate::state::Core;
 

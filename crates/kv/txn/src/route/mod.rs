@@ -17,12 +17,14 @@
 mod base_scan;
 mod cache;
 mod forward;
+pub(crate) mod hull;
 mod inherit;
 mod links;
 mod local;
 mod merge;
 mod overwritten;
 mod search;
+pub(crate) mod touched_ranges;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -41,9 +43,9 @@ use smallvec::SmallVec;
 
 pub(crate) use self::local::{FencedSpan, LocalLeader};
 use crate::TxnResult;
-use crate::hull::hull;
 use crate::metrics::Metrics;
 use crate::readers::Readers;
+use crate::route::hull::hull;
 use cache::RangeCache;
 use links::LinkCache;
 use overwritten::OverwrittenSpans;
@@ -535,7 +537,7 @@ fn just_below(end: &Key) -> Key {
 mod tests {
     use keyspace::ReplicaId;
     use rpc::range::{AdminRequest, ReplicaDescriptor, ReplicaRole};
-    use rpc::{NetworkError, RaftEnvelope};
+    use rpc::{NetworkError, RaftEnvelope, Request, Response};
 
     use super::*;
     use crate::TxnError;

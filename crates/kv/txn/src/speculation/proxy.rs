@@ -11,6 +11,7 @@ use prost::Message;
 use rpc::forward::{Speculation, SpeculativeWrite};
 use rpc::range::LockWait;
 
+use super::replay::Replay;
 use crate::buffer::Write;
 use crate::forward::Forwarding;
 use crate::state::{Phase, State};
@@ -105,7 +106,7 @@ impl Transaction {
         Box::pin(async move {
             let corrupt = |error| TxnError::Corrupt { what: format!("a speculative transaction: {error}") };
             let speculation = Speculation::decode(encoded).map_err(corrupt)?;
-            self.replay(&speculation, LockWait::Block { timeout: None }).await?;
+            Replay(self).run(&speculation, LockWait::Block { timeout: None }).await?;
             self.reserve_positions(speculation.positions as usize);
             let state = &mut *self.core().state.lock();
             for SpeculativeWrite { key, value, changes_key, must_be_absent } in speculation.writes {

@@ -5,9 +5,9 @@ use keyspace::{Key, Span, Timestamp};
 use rpc::local::Freshness;
 use rpc::range::{LockMode, LockSpec, LockWait, ReadOp, ReadRequest, ReadResult, ScanOp};
 
-use crate::observations::Observations;
-use crate::read_counts::ReadCounts;
 use crate::state::Core;
+use crate::state::observations::Observations;
+use crate::state::read_counts::ReadCounts;
 use crate::{Snapshot, TxnError, TxnResult};
 
 /// The most keys of one call to a replica.

@@ -2,8 +2,8 @@
 
 use rpc::range::Waits;
 
-use crate::read_counts::ReadCounts;
-use crate::touched_ranges::Footprint;
+use crate::route::touched_ranges::Footprint;
+use crate::state::read_counts::ReadCounts;
 
 #[derive(Default)]
 pub(crate) struct Counters {
@@ -11,7 +11,7 @@ pub(crate) struct Counters {
     pub positions: usize,
     /// The time that statements have spent waiting.
     pub waits: Waits,
-    /// See [`Transaction::reads_sent`](crate::Transaction::reads_sent).
+    /// See [`Reads::counts`](crate::Reads::counts).
     pub reads_sent: ReadCounts,
     /// The count of statement restarts.
     pub restarts: u64,

@@ -2,8 +2,8 @@
 
 use keyspace::{Span, Timestamp};
 
-use crate::copies::Copies;
 use crate::emptied_list::empty;
+use crate::state::copies::Copies;
 use crate::{CommandId, Isolation};
 
 /// The most reads whose refresh may be skipped because their rows are locked.
@@ -14,7 +14,7 @@ pub(crate) struct Dependencies {
     pub copies: Copies,
     /// The previous storage of the existing tables that were truncated or rewritten.
     pub replaced_tables: Vec<Span>,
-    /// See [`Transaction::mark_derived`](crate::Transaction::mark_derived).
+    /// See [`BufferedWrites::mark_derived`](crate::BufferedWrites::mark_derived).
     derived: Vec<Span>,
     /// Spans that must not change after a timestamp at any isolation level, each with the command that pinned it.
     pins: Vec<(CommandId, Timestamp, Span)>,

@@ -8,14 +8,14 @@ use keyspace::{Key, Timestamp};
 use rpc::range::{LockMode, LockTableId, ReadReply};
 
 use crate::lazy::Lazy;
-use crate::lock_set::{LockSet, Undone};
+use crate::state::lock_set::{LockSet, Undone};
 use crate::{CatalogTimestamp, TxnResult};
 
 pub(crate) struct Locker {
     pub timeout: Option<Duration>,
-    /// See [`Transaction::pin_lock_table`](crate::Transaction::pin_lock_table).
+    /// See [`Locks::pin_lock_table`](crate::Locks::pin_lock_table).
     pub pinned_table: Option<LockTableId>,
-    /// See [`Transaction::depend_on_lease`](crate::Transaction::depend_on_lease).
+    /// See [`Locks::depend_on_lease`](crate::Locks::depend_on_lease).
     pub leased_since: Option<Timestamp>,
     /// The result of the last lock request at a later timestamp, for the restart that it has caused.
     pub reread: Option<Box<Reread>>,
@@ -27,7 +27,7 @@ pub(crate) struct Locker {
     unvalidated: Lazy<BTreeMap<Key, LockMode>>,
     /// The memory charged for the lock set, as of the last request or release.
     memory: PinnedCharge,
-    /// True if the transaction is in the client's [`Lockers`](crate::lockers::Lockers).
+    /// True if the transaction is in the client's [`Lockers`](crate::lock::lockers::Lockers).
     is_registered: bool,
 }
 

@@ -63,7 +63,7 @@ fn latest_metadata(editor: &Editor<'_>, database: Oid) -> SqlResult<ScanSpec> {
 /// The objects that one of the roles owns or has in its ACL, each with its owner.
 pub(super) async fn mentioning(editor: &Editor<'_>, database: Oid, roles: &[Oid]) -> SqlResult<Vec<(Oid, Oid)>> {
     let mut found = Vec::new();
-    let mut scan = editor.cx.txn.scan(latest_metadata(editor, database)?);
+    let mut scan = editor.cx.txn.reads().scan(latest_metadata(editor, database)?);
     while !scan.has_ended() {
         editor.cx.check_cancellation()?;
         for entry in scan.next_page().await? {
@@ -105,7 +105,7 @@ pub(super) async fn check_roles_unused(editor: &Editor<'_>, drop: &DropObjects) 
 pub(super) async fn drop_with_databases(editor: &mut Editor<'_>, drop: &DropObjects) -> SqlResult<()> {
     for name in &drop.names {
         let Some(database) = editor.cx.catalog.database(name.name.as_str()).cloned() else { continue };
-        let mut scan = editor.cx.txn.scan(ScanSpec { rows_max: 1, ..latest_metadata(editor, database.oid)? });
+        let mut scan = editor.cx.txn.reads().scan(ScanSpec { rows_max: 1, ..latest_metadata(editor, database.oid)? });
         if database.large_object_storage().may_have_base() || !scan.next_page().await?.is_empty() {
             storage::drop_rows(editor, database.large_object_storage());
         }

@@ -34,7 +34,7 @@ pub async fn note_departures(changes: Changes<'_>, renamed: &[&Table]) -> SqlRes
     if tables.is_empty() {
         return Ok(());
     }
-    tables.iter().filter_map(|table| table.storage()).for_each(|storage| txn.keep(table_span(storage)));
+    tables.iter().filter_map(|table| table.storage()).for_each(|storage| txn.writes().keep(table_span(storage)));
     let needed = definitions_of(before, database, &tables);
     let mut departure = Departure { tables: tables.iter().map(|table| table.oid.0).collect(), ..Departure::default() };
     for (kind, oid) in before.changed_since(&Catalog::default()) {
@@ -96,7 +96,9 @@ fn needs_note(changes: Changes<'_>, table: &Table) -> bool {
 /// A truncation or a rewrite counts, and leaves the transaction as the owner of the storage.
 pub fn has_written(changes: Changes<'_>, table: &Table) -> bool {
     let (txn, rows) = (changes.cx.txn, table.storage().map(|storage| index_span(storage, IndexId::PRIMARY)));
-    rows.is_some_and(|rows| txn.owns(&rows) || txn.has_own_writes(txn.snapshot().with_own_writes(), &rows))
+    rows.is_some_and(|rows| {
+        txn.writes().owns(&rows) || txn.writes().has_own_writes(txn.snapshot().with_own_writes(), &rows)
+    })
 }
 
 /// The descriptors that decide how the rows of the tables are decoded, and under which names they are published.

@@ -81,8 +81,9 @@ async fn end_phase_if_needed(changes: Changes<'_>, altered: &[&Table]) -> SqlRes
 /// True if the phase may have written, truncated or rewritten the table.
 fn has_changes(changes: Changes<'_>, phase: &Phase<'_>, committed: &Catalog, table: &Table) -> bool {
     let Some(rows) = table.storage().map(|storage| index_span(storage, IndexId::PRIMARY)) else { return false };
-    let may_be_truncated = changes.cx.txn.owns(&rows) && (committed.table(table.oid).is_some() || phase.number > 0);
-    may_be_truncated || changes.cx.txn.may_have_writes_since(phase.first_command, &rows)
+    let may_be_truncated =
+        changes.cx.txn.writes().owns(&rows) && (committed.table(table.oid).is_some() || phase.number > 0);
+    may_be_truncated || changes.cx.txn.writes().may_have_writes_since(phase.first_command, &rows)
 }
 
 /// Like [`has_changes`] without noted rewrites, so that a series of ALTER TABLE statements copies no rows.
@@ -94,7 +95,11 @@ fn has_writes(changes: Changes<'_>, phase: &Phase<'_>, committed: &Catalog, tabl
         None if committed.table(table.oid).is_none() && table.truncations.is_none() => phase.first_command,
         None => return Ok(has_changes(changes, phase, committed, table)),
     };
-    Ok(changes.cx.txn.may_have_writes_since(since.max(phase.first_command), &index_span(storage, IndexId::PRIMARY)))
+    Ok(changes
+        .cx
+        .txn
+        .writes()
+        .may_have_writes_since(since.max(phase.first_command), &index_span(storage, IndexId::PRIMARY)))
 }
 
 fn new_storage(changes: Changes<'_>, table: &Table) -> Option<TableId> {
@@ -145,8 +150,8 @@ async fn end_phase(changes: Changes<'_>, phase: Phase<'_>) -> SqlResult<()> {
     let (txn, before) = (changes.cx.txn, catalog_without_edits(changes));
     let (mut written, mut descriptors) = (BTreeSet::new(), Vec::new());
     for (storage, table) in stored_tables(&before, changes.database()) {
-        if txn.owns(&table_span(storage)) {
-            txn.keep(table_span(storage));
+        if txn.writes().owns(&table_span(storage)) {
+            txn.writes().keep(table_span(storage));
         }
         for index in [IndexId::PRIMARY, IndexId::LARGE_VALUES] {
             let copy = |key: &[u8], value: Option<&[u8]>| {

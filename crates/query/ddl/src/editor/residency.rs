@@ -55,7 +55,7 @@ pub(super) async fn rewrite_statistics(editor: &mut Editor<'_>) -> SqlResult<()>
         let Some(old) = before.table(new.oid).filter(|old| !old.is_constrained()) else { continue };
         let Some(key) = old.storage().map(key_of) else { continue };
         // An ANALYZE may have written the row since the transaction's snapshot.
-        editor.cx.txn.mark_derived(&Span::point(key.clone()));
+        editor.cx.txn.writes().mark_derived(&Span::point(key.clone()));
         match editor.cx.statistics.of_table(old).await? {
             Some(known) => {
                 // Nodes replace their copies only with later statistics.

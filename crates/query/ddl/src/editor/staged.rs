@@ -89,12 +89,12 @@ impl StagedRows {
         }
         for (mode, keys) in modes.into_iter().rev() {
             let lock = LockSpec { mode, wait: LockWait::Block { timeout: None }, absent_too: true };
-            cx.txn.get(cx.txn.snapshot().with_own_writes(), &keys, Some(lock)).await?;
+            cx.txn.reads().get(cx.txn.snapshot().with_own_writes(), &keys, Some(lock)).await?;
         }
         check_dependents(cx, path, std::mem::take(&mut self.exclusive)).await?;
         for (key, value) in std::mem::take(&mut self.writes) {
             let is_deleted = value.is_none();
-            cx.txn.put(key, value, is_deleted)?;
+            cx.txn.writes().put(key, value, is_deleted)?;
         }
         for (storage, is_claimed) in std::mem::take(&mut self.temporary_storage) {
             let record = if is_claimed { catalog_store::temporary::claim } else { catalog_store::temporary::release };

@@ -12,13 +12,13 @@ use super::Editor;
 /// A storage id for a table's rows. It is private until the commit, so rows can be written to it in advance.
 pub async fn allocate(editor: &Editor<'_>) -> SqlResult<TableId> {
     let storage = editor.cx.ids.storage().await?;
-    editor.cx.txn.own(table_span(storage), Some(rows::ahead_rows(storage, None)));
+    editor.cx.txn.writes().own(table_span(storage), Some(rows::ahead_rows(storage, None)));
     Ok(storage)
 }
 
 /// Declares a new index private until the commit, so that its entries can be written in advance.
 pub fn own_index(editor: &Editor<'_>, storage: TableId, index: IndexId) {
-    editor.cx.txn.own(index_span(storage, index), Some(rows::ahead_rows(storage, Some(index))));
+    editor.cx.txn.writes().own(index_span(storage, index), Some(rows::ahead_rows(storage, Some(index))));
 }
 
 /// Schedules the rows under a storage id for garbage collection (protocol rule 35). They keep their constraints until then.
@@ -40,7 +40,7 @@ pub fn drop_index(editor: &mut Editor<'_>, storage: TableId, index: IndexId) {
 /// Gives a table or materialized view new, empty storage.
 pub async fn replace(editor: &mut Editor<'_>, table: &mut TableDescriptor) -> SqlResult<()> {
     if let RelationKind::Table { storage } = &table.kind {
-        editor.cx.txn.note_replaced_table(table_span(*storage));
+        editor.cx.txn.reads().note_replaced_table(table_span(*storage));
     }
     if let RelationKind::Table { storage } | RelationKind::MaterializedView { storage, .. } = &mut table.kind {
         drop_rows(editor, *storage);

@@ -175,7 +175,7 @@ fn follow(
 /// Begins the rewrite of a table that the statement has come to reach, and copies its rows.
 async fn join(editor: &mut Editor<'_>, rewrite: TableRewrite) -> SqlResult<()> {
     let storage = rewrite.target.storage().expect("only tables with rows are rewritten");
-    editor.cx.txn.own(table_span(storage), Some(rows::ahead_rows(storage, None)));
+    editor.cx.txn.writes().own(table_span(storage), Some(rows::ahead_rows(storage, None)));
     let source = editor.table(rewrite.target.oid);
     editor.effects.after_commit.extend(presplit::of_table(&editor.cx, &rewrite.target, Some(&source)));
     keep_rows(editor, &source);

@@ -129,7 +129,7 @@ pub async fn load(editor: &mut Editor<'_>, view: &Table, mut tables: TableUses) 
         editor.cx.statistics.of_table(source).await?;
     }
     editor.cx.queries.lock_for_query(&tables).await?;
-    let reads = txn.snapshot_reads();
+    let reads = txn.reads().snapshot_reads();
     editor.flush().await?;
     let _settings = editor.cx.queries.enter_view(view)?;
     let ctx = editor.executor();

@@ -28,7 +28,7 @@ use crate::editor::storage;
 /// draws a conclusion about all rows.
 pub fn keep_rows(editor: &Editor<'_>, table: &TableDescriptor) {
     if let Some(storage) = table.storage().filter(|_| table.stores_rows()) {
-        editor.cx.txn.pin(index_span(storage, IndexId::PRIMARY));
+        editor.cx.txn.reads().pin(index_span(storage, IndexId::PRIMARY));
     }
 }
 
@@ -45,8 +45,8 @@ pub async fn is_empty(editor: &Editor<'_>, table: &TableDescriptor) -> SqlResult
     let Some(storage) = table.storage().filter(|_| table.stores_rows()) else { return Ok(true) };
     let (txn, span) = (editor.cx.txn, index_span(storage, IndexId::PRIMARY));
     let spec = ScanSpec { rows_max: 1, ..ScanSpec::new(txn.snapshot().with_own_writes(), span) };
-    let first_row = async { txn.scan(spec).next_page().await };
-    Ok(txn.derive_from(table_span(storage), first_row).await?.is_empty())
+    let first_row = async { txn.reads().scan(spec).next_page().await };
+    Ok(txn.reads().derive_from(table_span(storage), first_row).await?.is_empty())
 }
 
 /// Copies the rows of `old` to the storage of `new`, which is saved already. `values` computes columns from the visible
@@ -82,7 +82,7 @@ pub async fn copy_rows(
 pub async fn build_index(editor: &mut Editor<'_>, table: &Table, index: IndexId) -> SqlResult<()> {
     let (txn, storage) = (editor.cx.txn, table.storage().expect("only a relation with rows builds an index"));
     storage::own_index(editor, storage, index);
-    txn.derive_from(table_span(storage), Box::pin(write_entries(editor, table, index))).await
+    txn.reads().derive_from(table_span(storage), Box::pin(write_entries(editor, table, index))).await
 }
 
 async fn write_entries(editor: &mut Editor<'_>, table: &Table, index: IndexId) -> SqlResult<()> {
@@ -135,7 +135,7 @@ pub async fn load_query(editor: &mut Editor<'_>, table: &Table, mut query: Bound
         )?
     };
     let txn = editor.cx.txn;
-    let reads = txn.snapshot_reads();
+    let reads = txn.reads().snapshot_reads();
     let rows = load(editor, table, &plan).await?;
     reads.copied_to(table_span(table.storage().expect("a query is stored in a relation with rows")), has_effects);
     Ok(rows)

@@ -40,8 +40,8 @@ pub async fn allocate(editor: &mut Editor<'_>, spec: SequenceSpec) -> SqlResult<
 pub async fn write_ahead(editor: &mut Editor<'_>, storage: TableId, state: SequenceState) -> SqlResult<()> {
     let ahead = rows::ahead_rows(storage, None);
     let txn = begin(editor).await?;
-    txn.put(ahead.note.0, Some(ahead.note.1), false)?;
-    txn.put(value_key(storage), Some(state.encode()), false)?;
+    txn.writes().put(ahead.note.0, Some(ahead.note.1), false)?;
+    txn.writes().put(value_key(storage), Some(state.encode()), false)?;
     txn.commit().await?;
     editor.staged.write_row(ahead.claim, Bytes::new());
     Ok(())

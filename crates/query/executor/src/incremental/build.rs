@@ -28,7 +28,7 @@ pub fn build<'a>(
         let has_private_rows = circuit
             .sources
             .iter()
-            .any(|table| table.is_temporary() || ctx.txn().has_own_writes(ctx.snapshot(), &rows_of(table)));
+            .any(|table| table.is_temporary() || ctx.txn().writes().has_own_writes(ctx.snapshot(), &rows_of(table)));
         // Otherwise the rows are not those of any timestamp, and the view's job computes them again.
         if is_schema_committed && !has_private_rows && read_timestamp(ctx) == at {
             Progress::new(circuit, at).store(ctx, view)?;

@@ -21,7 +21,7 @@ pub fn check<'a>(ctx: &'a Context, view: &'a Table, reader: &'a Reader<'a>) -> B
             expected.add(&rows, &root.types);
         }
         let format = ctx.shared.formats.get(view, &ctx.shared.catalog)?;
-        let mut scan = ctx.txn().scan(ScanSpec::new(ctx.snapshot().with_own_writes(), rows_of(view)));
+        let mut scan = ctx.txn().reads().scan(ScanSpec::new(ctx.snapshot().with_own_writes(), rows_of(view)));
         while !scan.has_ended() {
             let mut page = scan.next_page().await?;
             while !page.is_empty() {

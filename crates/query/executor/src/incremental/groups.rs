@@ -179,7 +179,7 @@ impl<'a> Groups<'a> {
 
     /// A scan of all stored groups.
     pub fn scan(&self) -> txn::Scan {
-        self.ctx.txn().scan(state::scan_of(self.ctx, &self.groups))
+        self.ctx.txn().reads().scan(state::scan_of(self.ctx, &self.groups))
     }
 
     /// Adds the result row of a stored group. `None` stands for the group without rows.
@@ -300,11 +300,11 @@ impl<'a> Groups<'a> {
     async fn find_extreme(&self, group: u128, number: usize) -> SqlResult<Datum> {
         let (ctx, fold, prefix) = (self.ctx, &self.grouping.folds[number], self.values_of(group, number));
         let spec = ScanSpec { rows_max: 1, reverse: fold.kind == FoldKind::Max, ..state::scan_of(ctx, &prefix) };
-        let mut scan = ctx.txn().scan(spec);
+        let mut scan = ctx.txn().reads().scan(spec);
         let Some(first) = scan.next_page().await?.into_iter().next() else { return Ok(Datum::Null) };
         let mut extreme = self.decode_value(&first.value, fold)?;
         if first.key.len() == prefix.len() + ORDERED_BYTES_MAX + HASH_BYTES {
-            let mut ties = ctx.txn().scan(state::scan_of(ctx, &first.key[..prefix.len() + ORDERED_BYTES_MAX]));
+            let mut ties = ctx.txn().reads().scan(state::scan_of(ctx, &first.key[..prefix.len() + ORDERED_BYTES_MAX]));
             while !ties.has_ended() {
                 ctx.yield_if_due().await?;
                 for entry in ties.next_page().await? {

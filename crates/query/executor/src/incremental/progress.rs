@@ -44,7 +44,8 @@ impl Progress {
 
     /// Excludes other writers of the view. Fails with 40001 if one has replaced this progress.
     pub async fn lock(&self, ctx: &Context, view: &TableDescriptor) -> SqlResult<()> {
-        let mut latest = ctx.txn().get_latest(ctx.snapshot().with_own_writes(), &[key(view)], Some(LOCK)).await?;
+        let mut latest =
+            ctx.txn().reads().get_latest(ctx.snapshot().with_own_writes(), &[key(view)], Some(LOCK)).await?;
         if decode(latest.pop().flatten())? == Some(*self) {
             return Ok(());
         }
@@ -54,13 +55,13 @@ impl Progress {
     /// Hides the progress that the view of a new branch inherits, because it refers to the tables of the parent. If the view
     /// `may_continue` from the parent's state, an empty value replaces it. Its commit timestamp is the beginning of the branch.
     pub fn hide_inherited(txn: &Transaction, view: &TableDescriptor, may_continue: bool) -> SqlResult<()> {
-        Ok(txn.put(key(view), may_continue.then(Bytes::new), !may_continue)?)
+        Ok(txn.writes().put(key(view), may_continue.then(Bytes::new), !may_continue)?)
     }
 
     /// [Locks](Progress::lock) a view that has yet to [continue](Progress::hide_inherited) from its parent's state, and returns
     /// the beginning of its branch. Only a locking scan of a branch is sure to report commit timestamps.
     pub async fn lock_inherited(ctx: &Context, view: &TableDescriptor) -> SqlResult<Option<Timestamp>> {
-        let mut scan = ctx.txn().scan(ScanSpec { lock: Some(LOCK), ..state::scan_of(ctx, &key(view)) });
+        let mut scan = ctx.txn().reads().scan(ScanSpec { lock: Some(LOCK), ..state::scan_of(ctx, &key(view)) });
         match scan.next_page().await?.pop() {
             Some(entry) if !entry.value.is_empty() => Err(refreshed_concurrently()),
             entry => Ok(entry.map(|entry| entry.at)),

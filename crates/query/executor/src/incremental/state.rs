@@ -62,12 +62,12 @@ pub(super) async fn get(ctx: &Context, keys: &[Key]) -> SqlResult<Vec<Option<Byt
     if keys.is_empty() {
         return Ok(Vec::new());
     }
-    Ok(ctx.txn().get(ctx.snapshot().with_own_writes(), keys, None).await?)
+    Ok(ctx.txn().reads().get(ctx.snapshot().with_own_writes(), keys, None).await?)
 }
 
 pub(super) fn put(ctx: &Context, key: Key, value: Option<Vec<u8>>) -> SqlResult<()> {
     let is_deletion = value.is_none();
-    Ok(ctx.txn().put(key, value.map(Bytes::from), is_deletion)?)
+    Ok(ctx.txn().writes().put(key, value.map(Bytes::from), is_deletion)?)
 }
 
 pub(super) fn scan_of(ctx: &Context, prefix: &[u8]) -> ScanSpec {

@@ -219,6 +219,6 @@ impl Context {
         if !self.has_met_large_values() {
             return Ok(());
         }
-        load(&self.txn().side_reads(self.snapshot()), layout, rows, wanted).await
+        load(&self.txn().reads().side_reads(self.snapshot()), layout, rows, wanted).await
     }
 }

@@ -134,7 +134,7 @@ impl<'t> ValueWriter<'t> {
         for (number, data) in encoded.chunks(CHUNK_BYTES).enumerate() {
             interrupt::check()?;
             let chunk = Some(compress(data).into());
-            self.txn.put_as(self.snapshot, chunk_key(storage, reference, number), chunk, false)?;
+            self.txn.writes().put_as(self.snapshot, chunk_key(storage, reference, number), chunk, false)?;
         }
         Ok(())
     }
@@ -142,7 +142,7 @@ impl<'t> ValueWriter<'t> {
     fn delete(&self, storage: TableId, values: &[Reference]) -> SqlResult<()> {
         for reference in values {
             for number in 0..chunk_count(reference) {
-                self.txn.put_as(self.snapshot, chunk_key(storage, reference, number), None, true)?;
+                self.txn.writes().put_as(self.snapshot, chunk_key(storage, reference, number), None, true)?;
             }
         }
         Ok(())

@@ -154,7 +154,7 @@ async fn remove_modified(ctx: &Context, targets: &[LockTarget], rows: &mut Batch
     for target in targets {
         let mut are_unmodified = Vec::with_capacity(rows.len());
         for key in target_keys(ctx, target, rows).await? {
-            let author = key.map(|key| ctx.txn().written_since(ctx.snapshot(), &key)).transpose()?.flatten();
+            let author = key.map(|key| ctx.txn().writes().written_since(ctx.snapshot(), &key)).transpose()?.flatten();
             are_unmodified.push(author.is_none_or(|author| author == WrittenBy::ThisCommand && !own_too));
         }
         rows.retain(&are_unmodified);

@@ -130,7 +130,7 @@ impl Target {
         let is_blocking = matches!(plan.node, Node::Sort { .. } | Node::Aggregate { ordered: false, .. });
         ctx.fast_paths().allow(FastPath::Pipeline, self.bulk_rows)
             && (is_blocking || self.demand.rows() == usize::MAX)
-            && !ctx.txn().shares_requests()
+            && !ctx.txn().reads().shares_requests()
             && plan.is_repeatable()
             && !plan.nodes().filter_map(Node::scan).any(|scan| scan.lock.is_some())
             && !scope.drives_writes(plan)

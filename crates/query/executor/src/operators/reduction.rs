@@ -59,7 +59,7 @@ fn source_of_groups(ctx: &Context, plan: &PlanRef) -> Option<Source> {
 pub fn is_best_for_groups(ctx: &Context, plan: &PlanRef) -> bool {
     source_of_groups(ctx, plan).filter(|source| !source.is_spread(ctx)).is_some_and(|source| match source.stage {
         Some(stage) => stage.is_shuffled(ctx),
-        None => plan.rows <= FEW_TUPLES as f64 || !ctx.txn().is_on_single_node(),
+        None => plan.rows <= FEW_TUPLES as f64 || !ctx.txn().reads().is_on_single_node(),
     })
 }
 

@@ -115,7 +115,7 @@ fn open_parts(
     parts: Vec<Vec<Span>>,
 ) -> SqlResult<Option<VecDeque<Part>>> {
     let (txn, snapshot) = (ctx.txn(), ctx.snapshot());
-    let has_own_writes = parts.iter().flatten().any(|span| txn.has_own_writes(snapshot, span));
+    let has_own_writes = parts.iter().flatten().any(|span| txn.writes().has_own_writes(snapshot, span));
     let program = Some(fragment.encode().into());
     let plain = ScanSpec { reverse: node.reverse, program, ..ScanSpec::new(snapshot, Span::default()) };
     let late = late_positions(ctx, node, &fragment.program.layout);
@@ -124,17 +124,17 @@ fn open_parts(
         let mut scans = VecDeque::new();
         for span in spans {
             let mut spec = ScanSpec { span, ..plain.clone() };
-            if !has_own_writes || !txn.has_own_writes(snapshot, &spec.span) {
-                scans.push_back(txn.scan(spec));
+            if !has_own_writes || !txn.writes().has_own_writes(snapshot, &spec.span) {
+                scans.push_back(txn.reads().scan(spec));
                 continue;
             }
-            let Some(writes) = txn.own_writes(snapshot, &spec.span, bytes_left)? else { return Ok(None) };
+            let Some(writes) = txn.writes().own_writes(snapshot, &spec.span, bytes_left)? else { return Ok(None) };
             bytes_left = bytes_left.saturating_sub(writes.bytes());
             fragment.own_writes = writes.finish();
             if fragment.own_writes.is_some() {
                 spec.program = Some(fragment.encode().into());
             }
-            scans.push_back(txn.scan(spec).with_own_writes_in_program());
+            scans.push_back(txn.reads().scan(spec).with_own_writes_in_program());
         }
         opened.push_back(Part::new(scans, fragment.width()).leaving_unread(late.clone()));
     }
@@ -159,7 +159,7 @@ pub async fn open_chunks(ctx: &Context, node: &Scan, key_filters: &KeyFilters) -
         return Ok(None);
     };
     let (program, is_one_off) = (fragment.program.clone(), fragment.is_one_off);
-    let has_own_writes = parts.iter().flatten().any(|span| ctx.txn().has_own_writes(ctx.snapshot(), span));
+    let has_own_writes = parts.iter().flatten().any(|span| ctx.txn().writes().has_own_writes(ctx.snapshot(), span));
     let columns: Arc<[ColumnSource]> = ColumnSource::all_of(&fragment.program.layout).into();
     let Some(parts) = open_parts(ctx, node, fragment, parts)? else { return Ok(None) };
     ctx.fast_paths().count(FastPath::Fragment);

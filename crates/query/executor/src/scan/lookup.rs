@@ -37,7 +37,7 @@ pub(super) fn look_up(
 ) -> SqlResult<Lookup> {
     let (txn, snapshot, reader) = (ctx.txn(), ctx.snapshot(), request.reader);
     let early_lock = request.lock_spec(false);
-    let found = txn.get_now(snapshot, &key, early_lock).transpose()?;
+    let found = txn.reads().get_now(snapshot, &key, early_lock).transpose()?;
     ctx.count_reads(request.node, 1, u64::from(matches!(found, Some(Some(_)))));
     let mut value = match found {
         None => return Ok(Lookup::Interrupted(Progress::Unread(key))),
@@ -46,7 +46,7 @@ pub(super) fn look_up(
     };
     if !reader.is_covering() {
         key = reader.locator()?.row_key(&key, &value)?;
-        value = match txn.get_now(snapshot, &key, None) {
+        value = match txn.reads().get_now(snapshot, &key, None) {
             None => return Ok(Lookup::Interrupted(Progress::Unfetched(key))),
             Some(row) => row?.ok_or_else(|| missing_row(&key))?,
         };
@@ -65,7 +65,7 @@ pub(super) fn look_up(
     if let Some((mode, wait)) = request.lock.filter(|_| early_lock.is_none() && !batch.is_empty()) {
         let [(key, value)] = &entries;
         let key = if reader.is_covering() { reader.locator()?.row_key(key, value)? } else { key.clone() };
-        match txn.get_now(snapshot, &key, Some(LockSpec { mode, wait, absent_too: false })).transpose()? {
+        match txn.reads().get_now(snapshot, &key, Some(LockSpec { mode, wait, absent_too: false })).transpose()? {
             None => return interrupted(),
             Some(None) => return Ok(Lookup::Complete(None)),
             Some(Some(row)) => ctx.note_stored_row(&row),

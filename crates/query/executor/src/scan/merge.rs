@@ -68,7 +68,7 @@ impl Merge {
             for shard in self.shards.iter_mut().filter(|shard| shard.is_low()) {
                 reads.push(shard.read_page(ctx, &self.pages));
             }
-            ctx.txn().together(reads).await.into_iter().collect::<SqlResult<()>>()?;
+            ctx.txn().reads().together(reads).await.into_iter().collect::<SqlResult<()>>()?;
         }
         self.held.clear();
         self.held.grow(self.shards.iter().map(Shard::bytes).sum())?;
@@ -125,7 +125,7 @@ impl Shard {
         while let Some(span) = self.left.front_mut() {
             let (scan, rows_left) = self.scan.get_or_insert_with(|| {
                 let spec = ScanSpec { span: span.clone(), ..pages.clone() };
-                (ctx.txn().scan(spec), pages.rows_max)
+                (ctx.txn().reads().scan(spec), pages.rows_max)
             });
             let page = next_page(scan).await?;
             let Some(last) = page.last() else {

@@ -144,7 +144,7 @@ impl Nearest {
     async fn measure(&mut self, ctx: &Context, count: usize) -> SqlResult<()> {
         ctx.yield_if_due().await?;
         let keys: Vec<Key> = (0..count).map_while(|_| Some(self.unmeasured.pop_first()?.1)).collect();
-        let (values, mut entries) = (ctx.txn().get(ctx.snapshot(), &keys, None).await?, Vec::new());
+        let (values, mut entries) = (ctx.txn().reads().get(ctx.snapshot(), &keys, None).await?, Vec::new());
         for (key, value) in keys.into_iter().zip(values) {
             let value = value.ok_or_else(|| malformed(&key))?;
             self.held.grow(value.len())?;

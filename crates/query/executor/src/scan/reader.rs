@@ -113,7 +113,7 @@ impl Reader {
     /// The program for `spans`. `None` if the transaction has written in one of them, because ranges cannot see buffered
     /// writes, or if it is speculative.
     pub fn program(&self, ctx: &Context, spans: &[Span]) -> Option<Bytes> {
-        let has_own_writes = || spans.iter().any(|span| ctx.txn().has_own_writes(ctx.snapshot(), span));
+        let has_own_writes = || spans.iter().any(|span| ctx.txn().writes().has_own_writes(ctx.snapshot(), span));
         let program = self.program.clone().filter(|_| !ctx.txn().is_speculative() && !has_own_writes());
         program.inspect(|_| ctx.fast_paths().count(FastPath::FilterPushDown))
     }
@@ -223,7 +223,7 @@ impl Reader {
 
     /// The entries of the primary index to which those of another index point.
     pub(super) async fn fetch(&self, ctx: &Context, keys: Vec<Key>) -> SqlResult<Vec<(Key, Bytes)>> {
-        let values = ctx.txn().get(ctx.snapshot(), &keys, None).await?;
+        let values = ctx.txn().reads().get(ctx.snapshot(), &keys, None).await?;
         let mut entries = Vec::with_capacity(keys.len());
         for (key, value) in keys.into_iter().zip(values) {
             let value = value.ok_or_else(|| missing_row(&key))?;
@@ -236,7 +236,7 @@ impl Reader {
         let mut writers = Vec::new();
         if self.system_columns.contains(&SystemColumn::Xmin) {
             let keys: Vec<Key> = rows.iter().map(|keyed| keyed.key.clone()).collect();
-            writers = ctx.txn().row_writers(ctx.snapshot(), &keys).await?;
+            writers = ctx.txn().reads().row_writers(ctx.snapshot(), &keys).await?;
         }
         let mut ctids = Vec::new();
         if self.system_columns.contains(&SystemColumn::Ctid) {

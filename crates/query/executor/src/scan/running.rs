@@ -153,7 +153,7 @@ impl Running {
         let (decoder, count) = (request.reader.decoder()?, self.count_due_keys(request));
         let (keys, mut values) = (&self.unfetched[..count], Vec::new());
         let (mut rows, mut is_refused) = (0, false);
-        let is_read = ctx.txn().visit_rows(ctx.snapshot(), keys, &mut |position, value| {
+        let is_read = ctx.txn().reads().visit_rows(ctx.snapshot(), keys, &mut |position, value| {
             if rows == 0 {
                 values.reserve_exact(count * request.node.columns.len());
             }

@@ -76,13 +76,13 @@ impl SkipLockedScan {
     async fn filter_here(&self, ctx: &Context, scan: ScanOp) -> SqlResult<(Vec<KeyValue>, Option<Span>)> {
         let (ScanOp { span, reverse, rows_max, program }, txn) = (scan, ctx.txn());
         let spec = ScanSpec { reverse, rows_max, program, ..ScanSpec::new(ctx.snapshot(), span) };
-        let candidates = txn.untracked(std::slice::from_ref(&spec.span));
-        let (mut rows, rest) = filter_page(&txn.side_reads(ctx.snapshot()), &spec).await?;
+        let candidates = txn.reads().untracked(std::slice::from_ref(&spec.span));
+        let (mut rows, rest) = filter_page(&txn.reads().side_reads(ctx.snapshot()), &spec).await?;
         drop(candidates);
         let (keys, mut locked): (Vec<Key>, _) = (rows.iter().map(|row| row.key.clone()).collect(), Vec::new());
         while locked.len() < keys.len() {
             let untried = &keys[locked.len()..];
-            locked.extend(txn.lock_skip_locked(ctx.snapshot(), untried, self.mode, untried.len()).await?);
+            locked.extend(txn.locks().lock_skip_locked(ctx.snapshot(), untried, self.mode, untried.len()).await?);
         }
         let mut locked = locked.into_iter();
         rows.retain(|_| locked.next() == Some(true));
@@ -112,7 +112,7 @@ impl Operator for SkipLockedScan {
                 ctx.yield_if_due().await?;
                 let rows_max = self.demand.rows().min(BATCH_ROWS) as u64;
                 let scan = ScanOp { span, reverse: self.node.reverse, rows_max, program: self.program.clone() };
-                let page = ctx.txn().scan_skip_locked(ctx.snapshot(), &scan, self.mode).await;
+                let page = ctx.txn().locks().scan_skip_locked(ctx.snapshot(), &scan, self.mode).await;
                 let (rows, resume) = match page.map_err(SqlError::from) {
                     Ok(page) => (page.rows, page.resume),
                     Err(error) if is_undecodable(&error) && self.program.is_some() => {

@@ -84,7 +84,7 @@ impl Source {
         let has_many_spans = spans.len() > 1 || skip.is_some();
         let mut scans = SpanScans::new(spec, if skip.is_some() { Vec::new() } else { spans });
         match request.rows_wanted().map(|rows| rows.saturating_mul(ENTRIES_PER_ROW)) {
-            Some(entries) if has_many_spans || ctx.txn().shares_requests() => scans.expect(entries),
+            Some(entries) if has_many_spans || ctx.txn().reads().shares_requests() => scans.expect(entries),
             Some(entries) if node.filter.is_none() || request.lock.is_none() && !reader.is_covering() => {
                 scans.expect(entries.max(PAGE_ENTRIES_MIN))
             }
@@ -109,7 +109,8 @@ impl Source {
             Source::Points(keys) if !keys.is_empty() => {
                 let count = keys.len().min(BATCH_ROWS);
                 let now = &keys.make_contiguous()[..count];
-                let is_read = ctx.txn().visit_rows(ctx.snapshot(), now, &mut |at, value| visit(&now[at], value));
+                let is_read =
+                    ctx.txn().reads().visit_rows(ctx.snapshot(), now, &mut |at, value| visit(&now[at], value));
                 if is_read {
                     keys.drain(..count);
                 }
@@ -164,7 +165,7 @@ async fn next_points(ctx: &Context, request: &Request<'_>, keys: &mut VecDeque<K
         ctx.yield_if_due().await?;
         let now: Vec<Key> = keys.drain(..keys.len().min(BATCH_ROWS)).collect();
         let lock = request.lock_spec(false);
-        let values = ctx.txn().get(ctx.snapshot(), &now, lock).await?;
+        let values = ctx.txn().reads().get(ctx.snapshot(), &now, lock).await?;
         let found = now.into_iter().zip(values).filter_map(|(key, value)| Some((key, value?)));
         let entries: Vec<_> = found.collect();
         if !entries.is_empty() {

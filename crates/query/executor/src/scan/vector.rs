@@ -59,7 +59,7 @@ impl VectorSearch {
         let (value, ty) = (ctx.value(&term.operand, &[]).await?, term.operand.ty());
         let rows = IndexedRows::new(ctx, &request.node.table, term.index, ctx.snapshot())?;
         // The read set records the table instead of the index, so that a merge of the index aborts no transaction.
-        ctx.txn().scan(ScanSpec::new(ctx.snapshot(), rows.format.rows_span())).track_rest();
+        ctx.txn().reads().scan(ScanSpec::new(ctx.snapshot(), rows.format.rows_span())).track_rest();
         let settings = SearchSettings::of(ctx, &rows.format);
         let is_relaxed = settings.is_relaxed && approximation.as_ref().is_some_and(|it| it.tolerates_disorder);
         // The permission belongs to another search if all rows of this one count.

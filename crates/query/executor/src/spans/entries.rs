@@ -57,7 +57,7 @@ impl Entries {
         if self.position < self.points.len() {
             let count = self.expected.max(4 * self.position).min(BATCH_ROWS);
             let keys = &self.points[self.position..self.points.len().min(self.position + count)];
-            let values = ctx.txn().get(ctx.snapshot(), keys, None).await?;
+            let values = ctx.txn().reads().get(ctx.snapshot(), keys, None).await?;
             self.position += keys.len();
             return Ok(Some(keys.iter().zip(values).filter_map(|(key, value)| Some((key.clone(), value?))).collect()));
         }

@@ -99,7 +99,7 @@ async fn read_pages(ctx: &Context, pages: &mut [(&mut List<'_>, usize)], held: &
     match <[ScanSpec; 1]>::try_from(specs) {
         Ok([only]) => bytes = pages[0].0.read(ctx, only).await?,
         Err(specs) => {
-            for ((list, size), entries) in pages.iter_mut().zip(ctx.txn().scan_many(specs).await?) {
+            for ((list, size), entries) in pages.iter_mut().zip(ctx.txn().reads().scan_many(specs).await?) {
                 bytes += entries.iter().map(|entry| list.push(entry)).sum::<SqlResult<usize>>()?;
                 list.advance(entries.last().map(|last| &last.key[..]), entries.len() >= share.min(*size));
             }
@@ -125,7 +125,7 @@ impl List<'_> {
 
     /// Runs a scan that has no other to share its requests with. Returns the memory to charge for its entries.
     async fn read(&mut self, ctx: &Context, spec: ScanSpec) -> SqlResult<usize> {
-        let (limit, mut scan) = (self.keys.len() + spec.rows_max as usize, ctx.txn().scan(spec));
+        let (limit, mut scan) = (self.keys.len() + spec.rows_max as usize, ctx.txn().reads().scan(spec));
         let (mut bytes, mut last) = (0, None);
         while !scan.has_ended() {
             let (keys_before, bytes_before) = (self.keys.len(), bytes);

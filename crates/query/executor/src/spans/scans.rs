@@ -133,7 +133,7 @@ impl SpanScans {
             self.left.len().min(if ctx.fast_paths().is_enabled(FastPath::SharedRequest) { self.width } else { 1 });
         self.open.reserve_exact(count);
         for span in self.left.drain(..count) {
-            let scan = ctx.txn().scan(ScanSpec { span, ..self.spec.clone() }).expecting(self.page_rows);
+            let scan = ctx.txn().reads().scan(ScanSpec { span, ..self.spec.clone() }).expecting(self.page_rows);
             self.open.push_back(OpenSpan { scan, page: Vec::new(), error: None });
         }
         if self.spec.lock.is_none() {

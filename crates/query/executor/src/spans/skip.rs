@@ -131,8 +131,11 @@ impl SkipScan {
 
     /// The prefixes of the groups among the first entries of `span`, and whether these are all its entries.
     async fn probe(&self, ctx: &Context, span: &Span, shared: usize, rows_max: u64) -> SqlResult<(Vec<Key>, bool)> {
-        let mut scan =
-            ctx.txn().scan(ScanSpec { reverse: self.reverse, rows_max, ..ScanSpec::new(ctx.snapshot(), span.clone()) });
+        let mut scan = ctx.txn().reads().scan(ScanSpec {
+            reverse: self.reverse,
+            rows_max,
+            ..ScanSpec::new(ctx.snapshot(), span.clone())
+        });
         let (mut groups, mut count) = (Vec::new(), 0);
         let is_read = scan.visit_page(&mut |key, _| {
             count += 1;

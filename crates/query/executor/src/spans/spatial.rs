@@ -83,7 +83,7 @@ impl SpatialSpan {
         let spec =
             |it: &SpatialSpan| ScanSpec { rows_max: it.limit as u64, ..ScanSpec::new(ctx.snapshot(), it.span()) };
         let specs = spans.iter().map(spec).collect();
-        Ok(ctx.txn().scan_many(specs).await?)
+        Ok(ctx.txn().reads().scan_many(specs).await?)
     }
 
     /// The entries of its page that are in the region, with `None` for NULL, and the spans that remain to be read.

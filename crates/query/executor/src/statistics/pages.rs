@@ -43,7 +43,7 @@ impl<'t> Pages<'t> {
     /// The reads must be untracked, because they overlap the transaction's other work.
     pub fn new(env: &'t Env, txn: &'t Transaction, snapshot: Snapshot, span: Span, tasks: usize) -> Pages<'t> {
         let end = span.end.clone();
-        let state = State::Serial { scan: txn.scan(ScanSpec::new(snapshot, span)), pages: 0 };
+        let state = State::Serial { scan: txn.reads().scan(ScanSpec::new(snapshot, span)), pages: 0 };
         Pages { env, txn, snapshot, end, tasks, state }
     }
 
@@ -76,13 +76,14 @@ impl<'t> Pages<'t> {
 
     /// The first key of `span`, or its last.
     async fn edge(&mut self, span: &Span, reverse: bool) -> TxnResult<Option<Key>> {
-        let mut scan = self.txn.scan(ScanSpec { reverse, rows_max: 1, ..ScanSpec::new(self.snapshot, span.clone()) });
+        let mut scan =
+            self.txn.reads().scan(ScanSpec { reverse, rows_max: 1, ..ScanSpec::new(self.snapshot, span.clone()) });
         Ok(scan.next_page().await?.pop().map(|row| row.key))
     }
 
     fn start_tasks(&self, pieces: Vec<Span>) -> State {
         let scans: Vec<Scan> =
-            pieces.into_iter().map(|span| self.txn.scan(ScanSpec::new(self.snapshot, span))).collect();
+            pieces.into_iter().map(|span| self.txn.reads().scan(ScanSpec::new(self.snapshot, span))).collect();
         let (scans, (sender, receiver)) = (Arc::new(Mutex::new(scans)), mpsc::channel(self.tasks));
         for _ in 0..self.tasks {
             let (scans, sender) = (scans.clone(), sender.clone());

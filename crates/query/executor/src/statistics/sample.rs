@@ -56,7 +56,7 @@ impl Analysis<'_> {
     /// The statistics of a table with those of `columns`. The caller fills in when it ran.
     pub async fn run(&self, table: &Table, columns: Vec<&ColumnDescriptor>) -> SqlResult<TableStatistics> {
         let format = TableFormat::new(table, self.catalog)?;
-        let _untracked = self.txn.untracked(&[format.primary().span()]);
+        let _untracked = self.txn.reads().untracked(&[format.primary().span()]);
         let subjects = Subjects::of(self.catalog, table, &columns);
         let mut census = self.count(&format, subjects.target_max() * ROWS_PER_TARGET).await?;
         let row_bytes = ((census.bytes + census.loaded_bytes) / census.rows.max(1)) as usize
@@ -135,12 +135,12 @@ impl Analysis<'_> {
         let positions: Vec<usize> = ids.iter().filter_map(|id| format.position(*id)).collect();
         let layout = format.primary().layout(&format.table, ids, &positions)?;
         let mut samples: Vec<Vec<Datum>> = vec![Vec::new(); ids.len()];
-        let reads = self.txn.side_reads(self.snapshot);
+        let reads = self.txn.reads().side_reads(self.snapshot);
         for rows in census.sample.chunks(BATCH_ROWS) {
             self.pace.yield_if_due(self.env, self.cancel).await?;
             let large: Vec<Key> =
                 rows.iter().filter(|(_, value)| value.is_none()).map(|(key, _)| key.clone()).collect();
-            let mut fetched = self.txn.get(self.snapshot, &large, None).await?.into_iter();
+            let mut fetched = self.txn.reads().get(self.snapshot, &large, None).await?.into_iter();
             let mut decoded = Vec::with_capacity(rows.len());
             for (key, value) in rows {
                 let Some(value) = value.clone().or_else(|| fetched.next()?) else { continue };

@@ -48,7 +48,7 @@ pub fn build<'a>(ctx: &'a Context, table: &'a Table, index: IndexId) -> BoxFutur
     Box::pin(async move {
         let descriptor = table.index(index).ok_or_else(missing_index)?;
         let rows = IndexedRows::new(ctx, table, index, ctx.txn().snapshot().with_own_writes())?;
-        ctx.txn().pin(rows.format.rows_span());
+        ctx.txn().reads().pin(rows.format.rows_span());
         let (mut tree, batch_max) = (Tree::new(ctx, &rows, Counters::default()), rows.points_max(ctx));
         ctx.session()?.count_indexed(table, descriptor, 0);
         train(ctx, &rows, &mut tree, true).await?;
@@ -84,12 +84,12 @@ pub fn merge<'a>(
         }
         // Every merge writes the counters, so this fails if another one has committed since the snapshot.
         let lock = LockSpec { mode: LockMode::Update, wait: LockWait::Block { timeout: None }, absent_too: true };
-        let head = ctx.txn().get(ctx.snapshot(), &format.head_keys(), Some(lock)).await?;
+        let head = ctx.txn().reads().get(ctx.snapshot(), &format.head_keys(), Some(lock)).await?;
         let counters = format.read_counters(head[0].as_deref())?;
         let mut keys: Vec<Key> = Vec::with_capacity(entries.len());
         for entry in &entries {
             keys.push(format.row_key(format.read_log_entry(entry)?.name));
-            ctx.txn().put(entry.key.clone(), None, true)?;
+            ctx.txn().writes().put(entry.key.clone(), None, true)?;
         }
         keys.sort_unstable();
         keys.dedup();
@@ -118,7 +118,7 @@ async fn next_entries(
         rest.start = last;
     }
     let spec = ScanSpec { rows_max: count as u64, ..ScanSpec::new(ctx.snapshot(), rest.clone()) };
-    let entries = ctx.txn().scan_many(vec![spec]).await?.concat();
+    let entries = ctx.txn().reads().scan_many(vec![spec]).await?.concat();
     progress.is_done = entries.len() < count;
     if !progress.is_done && progress.total < progress.merged + count as u64 {
         progress.total = progress.merged;

@@ -76,7 +76,7 @@ impl<'a> NodeCache<'a> {
     pub fn flush(&mut self) -> SqlResult<()> {
         for id in std::mem::take(&mut self.changed) {
             let value = self.nodes.remove(&id).map(|node| wrapped(&node.encode()));
-            self.ctx.txn().put(self.rows.format.node_key(id), value, true)?;
+            self.ctx.txn().writes().put(self.rows.format.node_key(id), value, true)?;
         }
         self.nodes.clear();
         self.held.clear();

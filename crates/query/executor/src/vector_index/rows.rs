@@ -62,17 +62,17 @@ impl IndexedRows {
             return Ok(Vec::new());
         }
         ctx.yield_if_due().await?;
-        Ok(ctx.txn().get_untracked(self.snapshot, keys).await?)
+        Ok(ctx.txn().reads().get_untracked(self.snapshot, keys).await?)
     }
 
-    /// See [`txn::Transaction::visit_untracked`].
+    /// See [`txn::Reads::visit_untracked`].
     pub fn visit(&self, ctx: &Context, keys: &[Key], mut visit: impl FnMut(&[u8]) -> bool) -> bool {
-        ctx.txn().visit_untracked(self.snapshot, keys, &mut |_, value| visit(value))
+        ctx.txn().reads().visit_untracked(self.snapshot, keys, &mut |_, value| visit(value))
     }
 
     pub fn scan(&self, ctx: &Context, span: Span) -> Pages {
         Pages {
-            scan: ctx.txn().scan(ScanSpec::new(self.snapshot, span)).outside_read_set(),
+            scan: ctx.txn().reads().scan(ScanSpec::new(self.snapshot, span)).outside_read_set(),
             page: Vec::new().into_iter(),
         }
     }
@@ -91,7 +91,7 @@ impl IndexedRows {
             let mut rows =
                 group.iter().map(|(key, value)| ctx.decode(layout, key, value)).collect::<SqlResult<Vec<_>>>()?;
             if ctx.has_met_large_values() {
-                load(&ctx.txn().side_reads(self.snapshot), layout, &mut rows, ALL).await?;
+                load(&ctx.txn().reads().side_reads(self.snapshot), layout, &mut rows, ALL).await?;
             }
             for ((key, _), row) in group.iter().zip(rows) {
                 if let Some(predicate) = &self.predicate

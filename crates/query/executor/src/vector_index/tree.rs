@@ -259,7 +259,7 @@ impl<'a> Tree<'a> {
     }
 
     fn write(&self, section: Section, rest: &[u8], value: Option<Bytes>) -> SqlResult<()> {
-        Ok(self.ctx.txn().put(self.format.key(section, rest), value, true)?)
+        Ok(self.ctx.txn().writes().put(self.format.key(section, rest), value, true)?)
     }
 }
 

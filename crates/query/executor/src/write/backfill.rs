@@ -30,7 +30,7 @@ pub async fn backfill(ctx: &Context, table: &Table, index: IndexId, batch: &Back
     let plan = WritePlan::of(ctx, table)?;
     let (layout, all) = (plan.format().row_layout()?, plan.format().primary().span());
     let span = Span::new(batch.from.clone().unwrap_or(all.start), all.end);
-    let mut scan = ctx.txn().scan(ScanSpec {
+    let mut scan = ctx.txn().reads().scan(ScanSpec {
         rows_max: batch.rows,
         lock: batch.locks.then_some(row_lock(LockMode::Share)),
         ..ScanSpec::new(ctx.snapshot().with_own_writes(), span)
@@ -85,11 +85,13 @@ pub(super) async fn add_to_index(
     let mut keys: Vec<&[u8]> = claims.iter().map(|(entry, _)| bytes.get(&entry.key)).collect();
     keys.sort_unstable();
     let are_free = keys.is_empty()
-        || build == Build::Private && keys.is_sorted_by(|a, b| a < b) && ctx.txn().may_insert_unlocked(&keys).await?;
+        || build == Build::Private
+            && keys.is_sorted_by(|a, b| a < b)
+            && ctx.txn().writes().may_insert_unlocked(&keys).await?;
     if !are_free {
         check_unique(ctx, index, &bytes, &claims).await?;
     }
-    ctx.txn().put_batch(ctx.snapshot(), entries.iter().map(|(entry, _)| bytes.insertion(entry)))?;
+    ctx.txn().writes().put_batch(ctx.snapshot(), entries.iter().map(|(entry, _)| bytes.insertion(entry)))?;
     if index.exclusion.is_some() {
         check_exclusion(ctx, index, &Vec::from_iter(rows), ExclusionRead::Snapshot).await?;
     }

@@ -101,7 +101,7 @@ pub(super) fn postpone<'w>(
             // The error for a key expression would evaluate it under the role of the outer statement.
             if !plan.indexes[index].is_plain()
                 || !ctx.session()?.may_replace_rows(&plan.table)
-                || ctx.txn().first_writer(&key)?.is_some()
+                || ctx.txn().writes().first_writer(&key)?.is_some()
             {
                 return Ok(false);
             }
@@ -126,7 +126,7 @@ async fn check(ctx: &Context, claims: Vec<Claim>) -> SqlResult<()> {
     let mut keys: Vec<Key> = claims.iter().map(|claim| claim.key.clone()).collect();
     keys.sort_unstable();
     keys.dedup();
-    let found = ctx.txn().get_latest(ctx.snapshot().without_own_writes(), &keys, Some(CLAIM)).await?;
+    let found = ctx.txn().reads().get_latest(ctx.snapshot().without_own_writes(), &keys, Some(CLAIM)).await?;
     let taken = claims.iter().find(|claim| keys.binary_search(&claim.key).is_ok_and(|at| found[at].is_some()));
     match taken {
         Some(Claim { plan, index, row, .. }) => Err(plan.indexes[*index].duplicate(ctx, row).await),

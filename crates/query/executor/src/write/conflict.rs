@@ -139,7 +139,7 @@ impl Upsert<'_> {
         let decided = self.decide(ctx, proposed, &mut keys, &mut changes).await;
         let unused = keys.take_unused();
         if !unused.is_empty() {
-            ctx.txn().release_awaited(unused).await?;
+            ctx.txn().locks().release_awaited(unused).await?;
         }
         // A unique violation in an earlier row takes precedence over a row that is affected twice.
         if decided.as_ref().err().is_none_or(|error| error.state() == sqlstate::CARDINALITY_VIOLATION) {
@@ -165,7 +165,7 @@ impl Upsert<'_> {
         let updates = !matches!(self.clause.action, ConflictAction::DoNothing);
         let existing = if updates { lock_holders(ctx, &proposed, keys).await? } else { ByKey::default() };
         for row_key in existing.keys() {
-            if ctx.txn().written_since(self.writer.snapshot, row_key)?.is_some() {
+            if ctx.txn().writes().written_since(self.writer.snapshot, row_key)?.is_some() {
                 keys.written.insert(row_key.clone());
             }
         }
@@ -213,7 +213,7 @@ impl Upsert<'_> {
             }
             // A CTE that the subquery has just read may have changed the row. Only that first change counts.
             if queried.contains_key(&ordinal)
-                && ctx.txn().written_since(self.writer.snapshot, &holder)? == Some(WrittenBy::ThisCommand)
+                && ctx.txn().writes().written_since(self.writer.snapshot, &holder)? == Some(WrittenBy::ThisCommand)
             {
                 continue;
             }
@@ -356,12 +356,12 @@ async fn look_up(ctx: &Context, proposed: &[Proposed], updates: bool) -> SqlResu
         indexes.extend(keys.iter().map(|(key, index)| (key, &change.plan.indexes[*index])));
     }
     let wanted = sort_by_key(&mut indexes);
-    let unlocked = if updates { Vec::new() } else { ctx.txn().unlocked_among(&wanted) };
+    let unlocked = if updates { Vec::new() } else { ctx.txn().locks().unlocked_among(&wanted) };
     let mut entry_locks = Vec::new();
     let found = if updates {
         let secondary = indexes.iter().filter(|(_, index)| !index.format().is_primary());
-        entry_locks = ctx.txn().unlocked_among(&secondary.map(|(key, _)| Key::clone(key)).collect::<Vec<_>>());
-        ctx.txn().get(ctx.snapshot().with_own_writes(), &wanted, Some(WEAK_CLAIM)).await?
+        entry_locks = ctx.txn().locks().unlocked_among(&secondary.map(|(key, _)| Key::clone(key)).collect::<Vec<_>>());
+        ctx.txn().reads().get(ctx.snapshot().with_own_writes(), &wanted, Some(WEAK_CLAIM)).await?
     } else {
         claim_absent(ctx, &wanted, unlocked.clone()).await?
     };
@@ -380,8 +380,8 @@ async fn look_up(ctx: &Context, proposed: &[Proposed], updates: bool) -> SqlResu
     // As in PostgreSQL, a row that the snapshot does not show must not decide the outcome. SERIALIZABLE has the read set.
     if !updates && !keys.holders.is_empty() && ctx.txn().isolation() == Isolation::RepeatableRead {
         let rows: BTreeSet<&Key> = keys.holders.values().collect();
-        let unlocked = ctx.txn().unlocked_among(&Vec::from_iter(rows.into_iter().cloned()));
-        ctx.txn().require_unchanged(ctx.snapshot(), unlocked).await?;
+        let unlocked = ctx.txn().locks().unlocked_among(&Vec::from_iter(rows.into_iter().cloned()));
+        ctx.txn().locks().require_unchanged(ctx.snapshot(), unlocked).await?;
     }
     Ok(keys)
 }
@@ -396,19 +396,19 @@ fn sort_by_key<T>(pairs: &mut SmallVec<[(&Key, &T); FEW_KEYS]>) -> SmallVec<[Key
 /// Reads sorted keys and locks those that are absent. For the others it only waits for a transaction that may free them.
 async fn claim_absent(ctx: &Context, keys: &[Key], unlocked: Vec<Key>) -> SqlResult<Vec<Option<bytes::Bytes>>> {
     let (txn, snapshot) = (ctx.txn(), ctx.snapshot().with_own_writes());
-    let found = txn.get(snapshot, keys, Some(row_lock(LockMode::KeyShare))).await;
-    let released = txn.release_awaited(unlocked).await;
+    let found = txn.reads().get(snapshot, keys, Some(row_lock(LockMode::KeyShare))).await;
+    let released = txn.locks().release_awaited(unlocked).await;
     let found = found?;
     released?;
     let absent: Vec<Key> =
         keys.iter().zip(&found).filter(|(_, value)| value.is_none()).map(|(key, _)| key.clone()).collect();
-    let unlocked = txn.unlocked_among(&absent);
-    let claimed = txn.get(snapshot, &absent, Some(WEAK_CLAIM)).await;
+    let unlocked = txn.locks().unlocked_among(&absent);
+    let claimed = txn.reads().get(snapshot, &absent, Some(WEAK_CLAIM)).await;
     if matches!(claimed, Err(txn::TxnError::StatementRestart { .. })) {
         // A restart keeps its locks, but needs none on the rows that others have inserted meanwhile.
-        let latest = txn.get_latest(snapshot, &unlocked, None).await?;
+        let latest = txn.reads().get_latest(snapshot, &unlocked, None).await?;
         let taken: Vec<Key> = unlocked.into_iter().zip(latest).filter_map(|(key, value)| value.map(|_| key)).collect();
-        txn.release_awaited(taken).await?;
+        txn.locks().release_awaited(taken).await?;
     }
     let mut claimed = claimed?.into_iter();
     Ok(found.into_iter().map(|value| value.or_else(|| claimed.next().flatten())).collect())
@@ -438,13 +438,13 @@ async fn lock_rows(ctx: &Context, rows: &[Key], entry_locks: &[Key]) -> SqlResul
     }
     let (txn, snapshot, lock) = (ctx.txn(), ctx.snapshot().with_own_writes(), row_lock(LockMode::NoKeyUpdate));
     if !entry_locks.is_empty() && !txn.is_speculative() {
-        let found = txn.get(snapshot, rows, Some(LockSpec { wait: LockWait::SkipLocked, ..lock })).await?;
+        let found = txn.reads().get(snapshot, rows, Some(LockSpec { wait: LockWait::SkipLocked, ..lock })).await?;
         if found.iter().all(Option::is_some) {
             return Ok(found);
         }
-        txn.release_awaited(entry_locks.to_vec()).await?;
+        txn.locks().release_awaited(entry_locks.to_vec()).await?;
     }
-    Ok(txn.get(snapshot, rows, Some(lock)).await?)
+    Ok(txn.reads().get(snapshot, rows, Some(lock)).await?)
 }
 
 fn affected_twice() -> SqlError {

@@ -26,7 +26,7 @@ pub(super) fn path(ctx: &Context, node: &Modify, stages: Stages, mut rows: usize
     let path = match node.operation {
         Operation::Insert(_) | Operation::Load => FastPath::DirectInsert,
         Operation::Delete if stages.has_any(Stage::UniqueEntries) => {
-            rows = rows.max(ctx.txn().locked_keys());
+            rows = rows.max(ctx.txn().locks().count());
             FastPath::UnlockedDelete
         }
         Operation::Delete => FastPath::DirectDelete,
@@ -159,7 +159,7 @@ impl EncodedRows {
             return Ok(Some(rows));
         }
         let claims: Vec<&[u8]> = claims.iter().map(|key| bytes.get(key)).collect();
-        if !claims.is_empty() && !txn.may_insert_unlocked(&claims).await? {
+        if !claims.is_empty() && !txn.writes().may_insert_unlocked(&claims).await? {
             return Ok(Some(rows));
         }
         let checked_row_ids = if plan.width > plan.visible && checks_row_ids(ctx) { count } else { 0 };
@@ -167,8 +167,8 @@ impl EncodedRows {
             let (key, write) = bytes.insertion(entry);
             (key, PackedWrite { must_be_absent: is_insert && (entry.is_unique || position < checked_row_ids), ..write })
         });
-        txn.put_checked_batch(writer.snapshot, writes)?;
-        txn.spill_in_parallel(false).await?;
+        txn.writes().put_checked_batch(writer.snapshot, writes)?;
+        txn.writes().spill_in_parallel(false).await?;
         if !writer.is_load && !claims.is_empty() && !ctx.session()?.may_replace_rows(&plan.table) {
             let unique: Vec<usize> = (0..list.len()).filter(|at| list[*at].is_unique).collect();
             let keys: Vec<Key> = unique.iter().map(|at| bytes.get(&list[*at].key).into()).collect();
@@ -202,13 +202,15 @@ async fn try_delete(ctx: &Context, plan: &WritePlan, rows: Batch) -> SqlResult<O
         let unique = keys[first..].iter().zip(rows.iter()).filter(|(_, row)| index.format().identifies(row));
         let mut freed: Vec<&[u8]> = unique.map(|(key, _)| bytes.get(key)).collect();
         // In an index that is being built, the key may have the entry of another row (protocol rule 36).
-        if index.descriptor().state != IndexState::Public || !ctx.txn().lock_freed_implicitly(&mut freed).await? {
+        if index.descriptor().state != IndexState::Public
+            || !ctx.txn().locks().lock_freed_implicitly(&mut freed).await?
+        {
             return Ok(Some(rows));
         }
     }
     let deletion = PackedWrite { changes_key: true, ..PackedWrite::default() };
-    ctx.txn().put_batch(ctx.snapshot(), keys.iter().map(|key| (bytes.get(key), deletion)))?;
-    ctx.txn().spill_in_parallel(false).await?;
+    ctx.txn().writes().put_batch(ctx.snapshot(), keys.iter().map(|key| (bytes.get(key), deletion)))?;
+    ctx.txn().writes().spill_in_parallel(false).await?;
     ctx.session()?.count_writes(ctx, &plan.table, 0, 0, rows.len() as u64);
     ctx.session()?.note_write(ctx, &plan.table, true);
     Ok(None)

@@ -145,13 +145,13 @@ async fn search_under_guards(search: &Search<'_>) -> SqlResult<Option<Conflict>>
     let (ctx, guards) = (search.ctx, guard_keys(search.probes));
     let (txn, mut awaited) = (ctx.txn(), None::<Key>);
     loop {
-        let new_guards = txn.unlocked_among(&guards);
+        let new_guards = txn.locks().unlocked_among(&guards);
         latest::get(ctx, &guards, Some(CLAIM)).await?;
         let conflict = search.run().await?;
         match &conflict {
             // A transaction that deletes the row takes no guard key. It may need one next, so ours are released first.
             Some(Conflict { other_key, .. }) if awaited.as_ref() != Some(other_key) => {
-                txn.release_awaited(new_guards).await?;
+                txn.locks().release_awaited(new_guards).await?;
                 wait_for_writer(ctx, other_key).await?;
                 awaited = Some(other_key.clone());
                 continue;
@@ -160,11 +160,11 @@ async fn search_under_guards(search: &Search<'_>) -> SqlResult<Option<Conflict>>
             Some(_)
                 if search.read == ExclusionRead::BeforeInsert && txn.isolation() == txn::Isolation::ReadCommitted =>
             {
-                txn.release_awaited(new_guards).await?;
+                txn.locks().release_awaited(new_guards).await?;
             }
             _ => {
                 for guard in guards {
-                    txn.put(guard, None, false)?;
+                    txn.writes().put(guard, None, false)?;
                 }
             }
         }
@@ -183,9 +183,9 @@ fn guard_keys(probes: &[Probe]) -> Vec<Key> {
 /// Returns when no other transaction is changing the row.
 async fn wait_for_writer(ctx: &Context, row_key: &Key) -> SqlResult<()> {
     let keys = std::slice::from_ref(row_key);
-    let unlocked = ctx.txn().unlocked_among(keys);
+    let unlocked = ctx.txn().locks().unlocked_among(keys);
     latest::get(ctx, keys, Some(row_lock(LockMode::Share))).await?;
-    Ok(ctx.txn().release_awaited(unlocked).await?)
+    Ok(ctx.txn().locks().release_awaited(unlocked).await?)
 }
 
 /// 23P01, or 23505 for a unique constraint, if a stored row conflicts with another. Other indexes pass.

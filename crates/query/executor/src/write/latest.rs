@@ -27,7 +27,7 @@ pub(super) const fn row_lock(mode: LockMode) -> LockSpec {
 }
 
 pub(super) async fn get(ctx: &Context, keys: &[Key], lock: Option<LockSpec>) -> SqlResult<Vec<Option<Bytes>>> {
-    Ok(ctx.txn().get_latest(ctx.snapshot().with_own_writes(), keys, lock).await?)
+    Ok(ctx.txn().reads().get_latest(ctx.snapshot().with_own_writes(), keys, lock).await?)
 }
 
 /// Locks keys, and tells for each whether it exists. A few keys of local replicas need neither a future nor a vector.
@@ -35,7 +35,7 @@ pub(super) async fn lock(ctx: &Context, keys: &[Key], lock: LockSpec) -> SqlResu
     let (snapshot, mut exist) = (ctx.snapshot().with_own_writes(), SmallVec::new());
     if keys.len() <= FEW_KEYS {
         for key in keys {
-            let Some(found) = ctx.txn().get_latest_now(snapshot, key, Some(lock)) else { break };
+            let Some(found) = ctx.txn().reads().get_latest_now(snapshot, key, Some(lock)) else { break };
             exist.push(found?.is_some());
         }
     }
@@ -49,13 +49,13 @@ pub(super) async fn lock(ctx: &Context, keys: &[Key], lock: LockSpec) -> SqlResu
 /// Reports a conflict if one of these claimed unique keys was freed after the snapshot. The new entry would hide the former
 /// row in one index, while the snapshot still has its entries in the others.
 pub(super) async fn check_reused(ctx: &Context, mut keys: Vec<Key>) -> SqlResult<()> {
-    keys.retain(|key| ctx.txn().is_locked_above_snapshot(key));
+    keys.retain(|key| ctx.txn().locks().is_locked_above_snapshot(key));
     if keys.is_empty() || !ctx.session()?.may_restart() && ctx.txn().try_advance().await? {
         return Ok(());
     }
     keys.sort_unstable();
     keys.dedup();
-    ctx.txn().get(ctx.snapshot().with_own_writes(), &keys, Some(CLAIM)).await?;
+    ctx.txn().reads().get(ctx.snapshot().with_own_writes(), &keys, Some(CLAIM)).await?;
     Ok(())
 }
 
@@ -64,7 +64,7 @@ pub(super) async fn check_reused(ctx: &Context, mut keys: Vec<Key>) -> SqlResult
 /// Keys that are locked implicitly were absent at the snapshot. Until the commit, each would hide a row that was committed since,
 /// and that row may grant access. So a session that could not replace such a row calls this after it has buffered the keys.
 pub(super) async fn first_hidden(ctx: &Context, keys: Vec<Key>) -> SqlResult<Option<usize>> {
-    let found = ctx.txn().get_latest(ctx.snapshot().without_own_writes(), &keys, None).await?;
+    let found = ctx.txn().reads().get_latest(ctx.snapshot().without_own_writes(), &keys, None).await?;
     Ok(found.iter().position(Option::is_some))
 }
 
@@ -96,7 +96,7 @@ impl<'a> QueuedForCheck<'a> {
     pub fn new(ctx: &Context, format: &'a TableFormat, keys: &'a [Key]) -> QueuedForCheck<'a> {
         let primary = format.primary();
         let is_rewritten = keys.iter().any(|key| !key.starts_with(primary.prefix()));
-        let all = is_rewritten.then(|| Box::new(ctx.txn().scan(scan_spec(ctx, primary.span()))));
+        let all = is_rewritten.then(|| Box::new(ctx.txn().reads().scan(scan_spec(ctx, primary.span()))));
         QueuedForCheck { format, keys: keys.chunks(BATCH_ROWS), all }
     }
 
@@ -129,7 +129,9 @@ pub(super) async fn decode(
         for (key, value) in keys.iter().zip(&values) {
             rows.push(value.as_ref().map_or(Ok(Row::new()), |value| ctx.decode(layout, key, value))?);
         }
-        if !ctx.has_met_large_values() || try_load(&ctx.txn().side_reads(snapshot), layout, &mut rows, wanted).await? {
+        if !ctx.has_met_large_values()
+            || try_load(&ctx.txn().reads().side_reads(snapshot), layout, &mut rows, wanted).await?
+        {
             return Ok(rows.into_iter().zip(values).map(|(row, value)| value.map(|_| row)).collect());
         }
         ctx.yield_if_due().await?;

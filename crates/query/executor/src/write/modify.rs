@@ -440,7 +440,7 @@ impl Modification {
     pub async fn finish(&mut self, ctx: &Context) -> SqlResult<u64> {
         let ctx = self.advanced.as_ref().unwrap_or(ctx);
         if self.count > crate::BATCH_ROWS as u64 {
-            ctx.txn().spill_in_parallel(true).await?;
+            ctx.txn().writes().spill_in_parallel(true).await?;
         }
         if self.has_statement_events {
             let (events, mut queue) = (self.node.operation.events(), self.queue.lock().await);
@@ -588,7 +588,7 @@ impl Modification {
             // Only the first change to a row counts.
             if let (Some(key), Some(reached)) = (&row.key, &mut reached)
                 && (count > 1 && !reached.insert(key.clone())
-                    || ctx.txn().written_since(self.writer.snapshot, key)? == Some(WrittenBy::ThisCommand))
+                    || ctx.txn().writes().written_since(self.writer.snapshot, key)? == Some(WrittenBy::ThisCommand))
             {
                 if matches!(self.node.operation, Operation::Merge(_)) {
                     return Err(merged_twice());

@@ -170,7 +170,7 @@ impl WritePlan {
     /// Whether the statement's snapshot shows exactly this row in the table.
     async fn has_row(&self, ctx: &Context, row: &Row) -> SqlResult<bool> {
         let Ok(key) = self.row_key(row) else { return Ok(false) };
-        let found = ctx.txn().get(ctx.snapshot(), std::slice::from_ref(&key), None).await?;
+        let found = ctx.txn().reads().get(ctx.snapshot(), std::slice::from_ref(&key), None).await?;
         let Some(value) = found.into_iter().next().flatten() else { return Ok(false) };
         let stored = read_row(ctx, self.format().row_layout()?, &key, &value).await?;
         // A hidden row id is unique in the whole tree, but two partitions may each have a primary key of their own.

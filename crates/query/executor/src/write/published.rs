@@ -26,7 +26,7 @@ pub(super) fn note_changes(ctx: &Context, changes: &[Change]) -> SqlResult<()> {
         match (old, new) {
             (Some(old), None) => {
                 let key = plan.row_key(old)?;
-                if let Some(command) = txn.first_writer(&key)? {
+                if let Some(command) = txn.writes().first_writer(&key)? {
                     change_notes::check_may_hold_rows(&plan.table)?;
                     let value = plan.format().primary().value_of(old).to_vec();
                     write(command, Kind::DeletedRow(DeletedRow { key: key.to_vec(), value }))?;
@@ -40,7 +40,7 @@ pub(super) fn note_changes(ctx: &Context, changes: &[Change]) -> SqlResult<()> {
                 if plan.indexes[1..].iter().any(|it| it.descriptor().unique && differ(old, new, &it.columns)) =>
             {
                 let key = plan.row_key(old)?;
-                if txn.first_writer(&key)?.is_some() {
+                if txn.writes().first_writer(&key)?.is_some() {
                     change_notes::check_may_hold_rows(&plan.table)?;
                     let value = plan.format().primary().value_of(old).to_vec();
                     write(CommandId::default(), Kind::InterimRow(InterimRow { key: key.to_vec(), value }))?;

@@ -119,7 +119,7 @@ impl RewritePlan {
         changes: &'a [&'a Change],
     ) -> BoxFuture<'a, SqlResult<()>> {
         Box::pin(async move {
-            ctx.txn().mark_derived(&self.span);
+            ctx.txn().writes().mark_derived(&self.span);
             let mut linked = Vec::with_capacity(changes.len());
             for change in changes {
                 let (old, new) = (self.with_link(change.old.as_ref())?, self.with_link(change.new.as_ref())?);
@@ -278,7 +278,7 @@ fn write_links(ctx: &Context, snapshot: Snapshot, links: &[Link]) -> SqlResult<(
         let value = copy.as_deref();
         (&link[..], PackedWrite { value, changes_key: true, must_be_absent: false, is_locked: false })
     });
-    Ok(ctx.txn().put_batch(snapshot, writes)?)
+    Ok(ctx.txn().writes().put_batch(snapshot, writes)?)
 }
 
 /// The error for a link whose copy is missing. That happens only if the rewrite has finished since the statement's

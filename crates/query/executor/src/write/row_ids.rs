@@ -39,7 +39,7 @@ pub(super) fn assign_row_id(ctx: &Context, Change { plan, old, new, .. }: &mut C
         // The gateway of a forwarded statement looks for its rows among the plain ids.
         let is_plain = counter >= ROWS_IN_SLICES_MAX || ctx.shared.is_schema_change || ctx.shared.discards_errors;
         let slices = if is_plain { None } else { plan.format().slices() };
-        row[plan.visible] = match slices.and_then(|slices| ctx.txn().slice_for_row(slices)) {
+        row[plan.visible] = match slices.and_then(|slices| ctx.txn().writes().slice_for_row(slices)) {
             Some(number) => Datum::Uuid(Slices::row_id(number, txn, counter)),
             None => row_id(txn, counter),
         };

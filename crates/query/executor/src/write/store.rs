@@ -192,7 +192,7 @@ pub(super) fn has_nested_commands(ctx: &Context, snapshot: Snapshot) -> bool {
 pub(super) fn check_unmodified(ctx: &Context, snapshot: Snapshot, change: &Change, action: &str) -> SqlResult<()> {
     let Some(old) = change.old.as_ref().filter(|_| change.plan.stores_rows()) else { return Ok(()) };
     let key = change.old_key.clone().map_or_else(|| change.plan.row_key(old), Ok)?;
-    if ctx.txn().written_since(snapshot, &key)? != Some(WrittenBy::LaterCommand) {
+    if ctx.txn().writes().written_since(snapshot, &key)? != Some(WrittenBy::LaterCommand) {
         return Ok(());
     }
     let message = format!("tuple to be {action} was already modified by an operation triggered by the current command");
@@ -283,8 +283,10 @@ impl Writes {
     fn may_leave_to_commit(&self, ctx: &Context, claims: &[&Write], changes: &[Change]) -> bool {
         let keys = || claims.iter().map(|claim| self.key(claim));
         let is_decodable = |claim: &&Write| changes[claim.change].plan.indexes[claim.index].has_decodable_keys();
-        let are_in_order =
-            || claims.is_sorted_by_key(|claim| claim.index) && ctx.txn().checks_in_key_order(keys(), self.bytes.size());
+        let are_in_order = || {
+            claims.is_sorted_by_key(|claim| claim.index)
+                && ctx.txn().writes().checks_in_key_order(keys(), self.bytes.size())
+        };
         !claims.is_empty()
             && (ctx.shared.discards_errors || claims.iter().all(is_decodable) && (claims.len() == 1 || are_in_order()))
             && !keys().any(|key| ctx.txn().may_inherit(key))
@@ -297,7 +299,7 @@ impl Writes {
             let must_be_absent = is_checked_at_commit && write.is_unique || write.has_new_row_id && checks_row_ids(ctx);
             (self.key(write), PackedWrite { value, changes_key: write.changes_key, must_be_absent, is_locked: false })
         });
-        Ok(ctx.txn().put_batch(snapshot, packed)?)
+        Ok(ctx.txn().writes().put_batch(snapshot, packed)?)
     }
 
     #[inline]
@@ -467,7 +469,7 @@ impl Writes {
             return Ok(false);
         }
         let keys: SmallVec<[&[u8]; FEW_KEYS]> = claims.iter().map(|claim| self.key(claim)).collect();
-        Ok(ctx.txn().may_insert_unlocked(&keys).await?)
+        Ok(ctx.txn().writes().may_insert_unlocked(&keys).await?)
     }
 
     /// True if the batch only claims keys, which will be checked together with those of later rows.
@@ -501,7 +503,7 @@ impl Writes {
         keys.sort_unstable();
         keys.dedup();
         let found = if !self.upgrades.is_empty() && ctx.session()?.may_restart() {
-            let found = ctx.txn().get_upgrading(ctx.snapshot(), &keys, CLAIM).await?;
+            let found = ctx.txn().locks().get_upgrading(ctx.snapshot(), &keys, CLAIM).await?;
             found.iter().map(Option::is_some).collect()
         } else {
             latest::lock(ctx, &keys, CLAIM).await?

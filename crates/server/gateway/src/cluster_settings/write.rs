@@ -51,12 +51,12 @@ pub fn write_setting<'a>(
             }
         };
         let survives_region = implies_surviving_a_region(node, &txn, name, text).await?;
-        txn.get_latest(txn.snapshot(), &keys, Some(LOCK)).await?;
+        txn.reads().get_latest(txn.snapshot(), &keys, Some(LOCK)).await?;
         for key in keys {
-            txn.put(key, text.map(setting_value), false)?;
+            txn.writes().put(key, text.map(setting_value), false)?;
         }
         if survives_region {
-            txn.put(setting_key(SURVIVE), Some(setting_value("region")), false)?;
+            txn.writes().put(setting_key(SURVIVE), Some(setting_value("region")), false)?;
         }
         Ok(txn)
     })
@@ -99,7 +99,8 @@ async fn implies_surviving_a_region(
         (Some(SURVIVE), None) => None,
         _ => return Ok(false),
     };
-    let stored = txn.get_latest(txn.snapshot(), &[PRIMARY_REGION, SURVIVE].map(setting_key), Some(LOCK)).await?;
+    let stored =
+        txn.reads().get_latest(txn.snapshot(), &[PRIMARY_REGION, SURVIVE].map(setting_key), Some(LOCK)).await?;
     let (primary, survive) = (&stored[0], &stored[1]);
     let takes_default = match new_region {
         Some(_) => survive.is_none() && *primary != new_region,

@@ -246,7 +246,7 @@ async fn measure_small(ctx: &Context, mut extents: Vec<Extent>) -> SqlResult<(u6
             ctx.yield_if_due().await?;
             let spec = ScanSpec::new(ctx.snapshot(), Span::new(span_of(first).start, span_of(last).end));
             let spec = ScanSpec { untracked: true, rows_max: SHARED_SCAN_ENTRIES, ..spec };
-            let page = ctx.txn().scan(spec).next_page().await?;
+            let page = ctx.txn().reads().scan(spec).next_page().await?;
             let mut entries = &page[..];
             if entries.is_empty() {
                 rest = &[];
@@ -357,7 +357,8 @@ impl Size {
     /// Scales the first entries to the rows of the table. `None` if the index is empty.
     async fn estimate(ctx: &Context, extent: &Extent, statistics: &TableStatistics) -> SqlResult<Option<Size>> {
         let spec = ScanSpec::new(ctx.snapshot(), index_span(extent.storage, extent.index));
-        let sample = ctx.txn().scan(ScanSpec { untracked: true, rows_max: SAMPLE_ENTRIES, ..spec }).next_page().await?;
+        let sample =
+            ctx.txn().reads().scan(ScanSpec { untracked: true, rows_max: SAMPLE_ENTRIES, ..spec }).next_page().await?;
         if sample.is_empty() {
             return Ok(None);
         }
@@ -376,7 +377,7 @@ impl Size {
             return Ok(None);
         }
         // The scan is untracked, so that a size cannot abort a serializable transaction.
-        let mut scan = ctx.txn().scan(ScanSpec { untracked: true, ..ScanSpec::new(ctx.snapshot(), span) });
+        let mut scan = ctx.txn().reads().scan(ScanSpec { untracked: true, ..ScanSpec::new(ctx.snapshot(), span) });
         loop {
             ctx.yield_if_due().await?;
             let page = scan.next_page().await?;

@@ -301,7 +301,8 @@ impl Held {
         let mode = if wanted.is_shared { LockMode::Share } else { LockMode::Update };
         let wait = if wanted.wait { LockWait::Block { timeout } } else { LockWait::NoWait };
         let lock = LockSpec { mode, wait, absent_too: true };
-        match owner.get_latest(owner.snapshot().with_own_writes(), &[wanted.name.queue_key()], Some(lock)).await {
+        match owner.reads().get_latest(owner.snapshot().with_own_writes(), &[wanted.name.queue_key()], Some(lock)).await
+        {
             Ok(_) => {}
             Err(TxnError::LockNotAvailable { timed_out: false, .. }) => return Ok(false),
             Err(error) => return Err(error.into()),
@@ -326,7 +327,7 @@ impl Held {
             }
             // The owner outlives a cancelled wait if it has other locks, and a leader on another node would still grant that one.
             match &self.owner {
-                Some(owner) => Ok(owner.release_unanswered().await?),
+                Some(owner) => Ok(owner.locks().release_unanswered().await?),
                 None => Ok(()),
             }
         })
@@ -352,7 +353,7 @@ impl Held {
     async fn release(&mut self, locks: &Arc<Locks>, name: LockName) -> SqlResult<()> {
         if let Some(owner) = &self.owner {
             record::leave(locks, name, owner.id().start()).await?;
-            owner.release_lock(&name.queue_key()).await?;
+            owner.locks().release(&name.queue_key()).await?;
         }
         self.locks.lock().remove(&name);
         let is_last = self.locks.lock().is_empty();

@@ -64,7 +64,7 @@ async fn try_change<T>(locks: &Arc<Locks>, key: &Key, change: impl Fn(&mut Vec<H
     txn.begin_statement().await?;
     let wait = LockWait::Block { timeout: None };
     let lock = LockSpec { mode: LockMode::Update, wait, absent_too: true };
-    let found = txn.get_latest(txn.snapshot().with_own_writes(), std::slice::from_ref(key), Some(lock)).await?;
+    let found = txn.reads().get_latest(txn.snapshot().with_own_writes(), std::slice::from_ref(key), Some(lock)).await?;
     let before = match found.into_iter().next().flatten() {
         Some(value) => decode(&value)
             .ok_or_else(|| SqlError::new(sqlstate::DATA_CORRUPTED, "an advisory lock's record cannot be read"))?,
@@ -75,7 +75,7 @@ async fn try_change<T>(locks: &Arc<Locks>, key: &Key, change: impl Fn(&mut Vec<H
     let mut after: Vec<Holder> = before.iter().filter(|holder| !is_over(holder)).copied().collect();
     let result = change(&mut after);
     if after != before {
-        txn.put(key.clone(), (!after.is_empty()).then(|| encode(&after)), false)?;
+        txn.writes().put(key.clone(), (!after.is_empty()).then(|| encode(&after)), false)?;
     }
     txn.commit().await?;
     Ok(result)

@@ -26,7 +26,7 @@ pub async fn name_objects(client: &TxnClient, template: Template<'_>) -> SqlResu
     if tables.is_empty() {
         return Ok(false);
     }
-    let _untracked = reader.untracked(&[Span::all()]);
+    let _untracked = reader.reads().untracked(&[Span::all()]);
     let objects = renumbered_objects(catalog, database.oid);
     let mut is_found = false;
     for table in tables {
@@ -47,7 +47,7 @@ async fn check_table(
     let large_objects = LargeObjects::of(catalog, database.oid, reader, reader.snapshot())?;
     let format = TableFormat::new(table, catalog)?;
     let layout = format.row_layout()?;
-    let mut scan = reader.scan(ScanSpec::new(reader.snapshot(), index_span(storage, IndexId::PRIMARY)));
+    let mut scan = reader.reads().scan(ScanSpec::new(reader.snapshot(), index_span(storage, IndexId::PRIMARY)));
     let (mut with_objects, mut with_numbers) = (BTreeMap::new(), BTreeSet::new());
     while !scan.has_ended() {
         for entry in scan.next_page().await? {

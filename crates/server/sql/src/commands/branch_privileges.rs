@@ -53,13 +53,13 @@ async fn changed_large_object(
     past: Template<'_>,
     present: Template<'_>,
 ) -> SqlResult<Option<String>> {
-    let _untracked = present.reader.untracked(&[Span::all()]);
+    let _untracked = present.reader.reads().untracked(&[Span::all()]);
     let objects = LargeObjects::of(past.catalog, past.database.oid, past.reader, past.reader.snapshot())?;
-    let mut scan = past.reader.scan(objects.entries(LargeObject::METADATA, None));
+    let mut scan = past.reader.reads().scan(objects.entries(LargeObject::METADATA, None));
     while !scan.has_ended() {
         let page = scan.next_page().await?;
         let keys: Vec<Key> = page.iter().map(|entry| entry.key.clone()).collect();
-        let found = present.reader.get(present.reader.snapshot(), &keys, None).await?;
+        let found = present.reader.reads().get(present.reader.snapshot(), &keys, None).await?;
         for (entry, stored) in page.iter().zip(found) {
             let then = LargeObject::from_bytes(&entry.value)?;
             let now = stored.as_deref().map(LargeObject::from_bytes).transpose()?;

@@ -61,7 +61,7 @@ pub async fn run(cx: &StatementContext, statement: &Explain, command: Command<'_
         summary.fragments = Fragment::all(cx, &ctx, &plan, params).await?;
     }
     if statement.analyze {
-        let (began, reads_before) = (cx.env().now(), snapshot.open.txn.reads_sent());
+        let (began, reads_before) = (cx.env().now(), snapshot.open.txn.reads().counts());
         let uses = statement.fast_paths.then(|| Uses::of(cx.fast_paths()));
         if let Statement::Ddl(create) = &statement.statement {
             let analysis = Analysis::default();
@@ -83,7 +83,7 @@ pub async fn run(cx: &StatementContext, statement: &Explain, command: Command<'_
         }
         summary.execution = elapsed(began);
         summary.fast_paths = uses.map(|uses| uses.taken_since(cx.fast_paths()));
-        let reads = snapshot.open.txn.reads_sent().since(reads_before);
+        let reads = snapshot.open.txn.reads().counts().since(reads_before);
         if statement.timing || statement.buffers {
             summary.reads = Some(reads).filter(|reads| reads.requests > 0);
             summary.commit = cx.guard(snapshot.open.txn.expected_footprint()).await?;

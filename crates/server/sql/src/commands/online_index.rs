@@ -161,14 +161,14 @@ impl FillStep {
         let locks = self.conflicts > CONFLICTS_MAX;
         let batch = BackfillBatch { from, rows: if locks { 1 } else { self.rows }, locks };
         if !locks {
-            snapshot.open.txn.set_lock_timeout(Some(LOCK_TIMEOUT));
+            snapshot.open.txn.locks().set_timeout(Some(LOCK_TIMEOUT));
         }
         let _as_table_owner = cx.maintain_as(table.owner);
         match cx.guard(backfill(&snapshot.executor(cx), table, index.id, &batch)).await {
             Ok(next) => Ok(table.storage().zip(next)),
             // The other entry may come from a row that has changed since the batch was read.
             Err(error) if error.state() == sqlstate::UNIQUE_VIOLATION => {
-                snapshot.open.txn.check_reads().await?;
+                snapshot.open.txn.reads().check().await?;
                 Err(as_build_error(error, table))
             }
             Err(error)

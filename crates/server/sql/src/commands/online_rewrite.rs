@@ -221,7 +221,7 @@ impl CatalogStep<'_> {
         let Some(lease) = self.lease else { return Ok(()) };
         let (jobs, snapshot) = (&cx.server().job_service()?.jobs, snapshot::begin_statement(cx).await?);
         let txn = &snapshot.open.txn;
-        txn.set_lock_timeout(None);
+        txn.locks().set_timeout(None);
         match self.step {
             RewriteStep::Finish { .. } => jobs.succeed_in(txn, lease, "the table was altered").await,
             _ => jobs.lock_in(txn, lease).await.map(drop),

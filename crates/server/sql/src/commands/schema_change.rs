@@ -286,7 +286,7 @@ impl Attempt for Execute<'_> {
         let _settings = self.work.change.is_maintenance().then(|| cx.preserve_settings());
         let _as_table_owner = self.authorize(cx, &snapshot)?.and_then(|owner| cx.restrict_to(owner));
         if self.work.change.gives_way() {
-            snapshot.open.txn.set_lock_timeout(Some(GIVE_WAY_TIMEOUT));
+            snapshot.open.txn.locks().set_timeout(Some(GIVE_WAY_TIMEOUT));
         }
         let outcome = match self.work.change {
             Change::Statement(statement) => cx.guard(ddl::execute(context, statement, self.work.at_rewrite)).await?,

@@ -99,8 +99,8 @@ pub async fn wait_for_users(cx: &StatementContext, open: &Open, wanted: &[Lock])
         locks::within_lock_timeout(cx, open.announcer.enter_barrier(table.oid, *mode)).await?;
     }
     let key = barrier_key(open.txn.id());
-    cx.guard(open.txn.hold(&key, LockMode::AccessExclusive, BLOCK, Keep::ToTheEnd)).await?;
-    cx.guard(open.txn.release_lock(&key)).await?;
+    cx.guard(open.txn.locks().hold(&key, LockMode::AccessExclusive, BLOCK, Keep::ToTheEnd)).await?;
+    cx.guard(open.txn.locks().release(&key)).await?;
     Box::pin(two_phase::wait_for_users(cx, wanted)).await
 }
 
@@ -121,7 +121,7 @@ async fn with_descriptors(cx: &StatementContext, open: &Open, wanted: &[Lock], l
         let Some(busy) = cx.guard(first_busy(open, &descriptors)).await? else { break };
         open.used.rollback_modes_to(modes.clone());
         cx.guard(open.txn.rollback_keeping(savepoint, open.announcer.weak_locks(&open.used))).await?;
-        cx.guard(open.txn.reserve(&[busy], BLOCK)).await?;
+        cx.guard(open.txn.locks().reserve(&[busy], BLOCK)).await?;
         // The descriptor is released again, because a writer that blocks the table lock may need it too.
         cx.guard(open.txn.rollback_to(savepoint)).await?;
         has_waited |= lock_tables(cx, open, wanted, locking).await?;
@@ -132,7 +132,7 @@ async fn with_descriptors(cx: &StatementContext, open: &Open, wanted: &[Lock], l
 
 /// Locks `descriptors`, up to the first that another transaction holds.
 async fn first_busy(open: &Open, descriptors: &[Key]) -> Result<Option<Key>, TxnError> {
-    match open.txn.reserve(descriptors, LockWait::NoWait).await {
+    match open.txn.locks().reserve(descriptors, LockWait::NoWait).await {
         Err(TxnError::LockNotAvailable { key, .. }) => Ok(Some(key)),
         reserved => reserved.map(|()| None),
     }

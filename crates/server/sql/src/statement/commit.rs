@@ -105,7 +105,7 @@ pub(super) async fn announce_global_writes(cx: &StatementContext) -> SqlResult<(
     let Some(open) = cx.session.block_is(has_some).then(|| cx.session.open()).flatten() else { return Ok(()) };
     let uses = open.used.uses().into_iter().filter(|(table, how)| *how >= TableUse::Write && table.is_global());
     let tables: BTreeSet<Oid> = uses.map(|(table, _)| table.oid).collect();
-    if tables.is_empty() || open.txn.write_count() == 0 {
+    if tables.is_empty() || open.txn.writes().count() == 0 {
         return Ok(());
     }
     Box::pin(locks::within_lock_timeout(cx, open.announcer.announce_writes(tables))).await?;
@@ -132,7 +132,7 @@ pub async fn complete_change_notes(cx: &StatementContext) -> SqlResult<()> {
 }
 
 async fn commit_transaction(session: &SessionContext, txn: Option<Transaction>, block: &Block) -> SqlResult<()> {
-    let bytes = txn.as_ref().map_or(0, Transaction::commit_bytes);
+    let bytes = txn.as_ref().map_or(0, |txn| txn.writes().commit_bytes());
     let report = txn.as_ref().map(Transaction::commit_report);
     let committed = session.listener.commit(txn, &block.notifications).await;
     if let Some(footprint) = report.and_then(CommitReport::footprint) {

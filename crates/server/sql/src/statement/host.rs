@@ -178,7 +178,7 @@ impl SessionHost {
 
     /// The number of writes and other changes so far that a rollback would undo.
     fn change_count(&self, ctx: &Context) -> u64 {
-        ctx.txn().write_count() as u64 + self.cx().state().transactional_changes()
+        ctx.txn().writes().count() as u64 + self.cx().state().transactional_changes()
     }
 
     /// `owner` is the role to which a subscription restricts the call.

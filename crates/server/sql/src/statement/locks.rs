@@ -27,13 +27,13 @@ pub fn is_weak(mode: LockMode) -> bool {
 /// The rows whose writers this lock excludes, if other transactions know of them.
 pub fn frozen_rows(open: &Open, table: &Table, mode: LockMode) -> Option<Span> {
     let rows = table_span(table.storage()?);
-    (!mode.is_compatible_with(LockMode::RowExclusive) && !open.txn.owns(&rows)).then_some(rows)
+    (!mode.is_compatible_with(LockMode::RowExclusive) && !open.txn.writes().owns(&rows)).then_some(rows)
 }
 
 /// A statement that excludes a table's writers may discard its rows, and rely on an earlier copy (protocol.md, rule 53).
 pub fn require_current_copies(open: &Open, table: &Table, mode: LockMode) {
     if let Some(rows) = frozen_rows(open, table, mode) {
-        open.txn.require_current_copies(&rows);
+        open.txn.reads().require_current_copies(&rows);
     }
 }
 
@@ -160,10 +160,10 @@ fn gives_way(cx: &StatementContext, table: Oid, mode: LockMode) -> bool {
 
 /// Fails if the transaction has lost its locks with its node (protocol.md, rule 59), and waits while that is unknown.
 async fn confirm_lease(cx: &StatementContext, open: &Open) -> SqlResult<()> {
-    if open.txn.has_lease() {
+    if open.txn.locks().has_lease() {
         return Ok(());
     }
-    let confirmed = Box::pin(cx.guard(open.txn.confirm_lease())).await;
+    let confirmed = Box::pin(cx.guard(open.txn.locks().confirm_lease())).await;
     // A session that has lost an advisory lock is terminated.
     cx.state().cancel.check().and(confirmed)
 }
@@ -221,7 +221,7 @@ async fn wait_for_plan(
         }
         for other in unused {
             open.used.forget_lock(other);
-            cx.guard(open.txn.release_lock(&table_lock_key(other))).await?;
+            cx.guard(open.txn.locks().release(&table_lock_key(other))).await?;
         }
         if take(cx, open, table, mode, BLOCK).await? {
             has_waited = true;
@@ -290,7 +290,7 @@ pub async fn lock_table(
 /// Enqueues the conflicting users of a table, before a strong lock is [taken](take). That fails if the queue is lost in between.
 pub async fn announce(cx: &StatementContext, open: &Open, table: Oid, mode: LockMode) -> SqlResult<()> {
     let announced = async {
-        open.txn.pin_lock_table(&table_lock_key(DEFINITIONS)).await?;
+        open.txn.locks().pin_lock_table(&table_lock_key(DEFINITIONS)).await?;
         open.announcer.announce(table, mode).await
     };
     within_lock_timeout(cx, announced).await
@@ -340,7 +340,7 @@ pub fn is_granted(taken: SqlResult<bool>) -> SqlResult<bool> {
 /// Queues for a lock, which must have been announced if it is strong. Returns true if it had to wait.
 pub async fn take(cx: &StatementContext, open: &Open, table: Oid, mode: LockMode, wait: LockWait) -> SqlResult<bool> {
     let keep = if is_weak(mode) { Keep::ToTheEnd } else { Keep::Validated };
-    let waited = cx.guard(open.txn.hold(&table_lock_key(table), mode, wait, keep)).await?;
+    let waited = cx.guard(open.txn.locks().hold(&table_lock_key(table), mode, wait, keep)).await?;
     open.used.hold_lock(table, mode);
     Ok(waited)
 }

@@ -125,7 +125,7 @@ async fn validate(
         locks::lock_reached(cx, &catalog, catalog.table(Oid(used.oid))?, how).await.ok()?;
     }
     cx.guard(open.txn.adopt_speculation(speculation)).await.ok()?;
-    Some(if open.txn.write_count() > 0 { Forwarded::Written(Vec::new()) } else { Forwarded::Unchanged })
+    Some(if open.txn.writes().count() > 0 { Forwarded::Written(Vec::new()) } else { Forwarded::Unchanged })
 }
 
 /// Does all but the commit. `None` after any error, which the gateway will meet again.
@@ -155,7 +155,7 @@ async fn execute(cx: &StatementContext, anchor: &[Span], statement: &ForwardedSt
 /// What the gateway is told of a statement that has run and has returned `rows`, if it then commits.
 fn outcome_of(cx: &StatementContext, anchor: &[Span], execution: &Execution, rows: &[Row]) -> Option<Forwarded> {
     let write = execution.planned()?.row_write.as_ref()?;
-    let written = cx.session.open()?.txn.writes_in(anchor).ok()?;
+    let written = cx.session.open()?.txn.writes().writes_in(anchor).ok()?;
     let Some(mut written) = written.filter(|written| written.len() as u64 == execution.row_count()) else {
         if env::sabotage("commit_outside_the_anchor") {
             return Some(Forwarded::Written(Vec::new()));

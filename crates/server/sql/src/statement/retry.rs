@@ -192,7 +192,7 @@ fn distrust(cx: &StatementContext, unit: Unit, error: SqlError) -> SqlError {
 /// A unique violation on a key that the transaction had found free is a conflict, not a mistake of the client.
 async fn as_conflict(cx: &StatementContext, violation: &SqlError) -> SqlError {
     let Some(open) = cx.session.open() else { return violation.clone() };
-    match open.txn.check_reads().await {
+    match open.txn.reads().check().await {
         Err(conflict @ TxnError::Serialization { .. }) => conflict.into(),
         _ => violation.clone(),
     }
@@ -204,10 +204,10 @@ pub async fn unless_lock_was_lost(cx: &StatementContext, error: SqlError) -> Sql
     // The errors of a proxy reach no client.
     let is_final = error.0.retry == Retry::No && !error.kind().is_interruption() && !cx.state().is_proxy();
     let Some(open) = cx.session.open().filter(|open| is_final && open.txn.is_writer()) else { return error };
-    let mut checked = cx.guard(open.txn.check_locked_rows()).await;
+    let mut checked = cx.guard(open.txn.locks().check_locked_rows()).await;
     // A large insert reports the duplicates that were there before its locks.
     if checked.is_ok() && error.state() != sqlstate::UNIQUE_VIOLATION {
-        checked = cx.guard(open.txn.check_implicit_inserts()).await;
+        checked = cx.guard(open.txn.locks().check_implicit_inserts()).await;
     }
     checked.err().unwrap_or(error)
 }

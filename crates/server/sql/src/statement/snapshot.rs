@@ -89,7 +89,7 @@ pub async fn open_transaction(cx: &StatementContext) -> SqlResult<Open> {
         let block = state.block.as_mut().expect("a transaction is part of a block");
         (block.is_unused, block.has_only_locked) = (false, false);
         if let Some(open) = block.open() {
-            open.txn.set_lock_timeout(lock_timeout);
+            open.txn.locks().set_timeout(lock_timeout);
             return Ok(open.clone());
         }
         let options = TxnOptions {
@@ -145,7 +145,7 @@ pub async fn open_transaction(cx: &StatementContext) -> SqlResult<Open> {
         }
     };
     txn.set_schema_guard(used.clone());
-    txn.depend_on_lease(cx.state().advisory.held_since());
+    txn.locks().depend_on_lease(cx.state().advisory.held_since());
     cx.session.row_ids.store(0, Ordering::Relaxed);
     let open = Open { announcer: spares.announcer(server, txn.id()), txn: Arc::new(txn), used };
     let ends_seen = {

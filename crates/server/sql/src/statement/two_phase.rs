@@ -150,7 +150,9 @@ async fn lock_tables(
     let keeps_reads = open.txn.isolation() == Isolation::Serializable && open.txn.is_writer();
     let weakest = if keeps_reads { LockMode::RowShare } else { LockMode::AccessShare };
     let mut wanted = Vec::from_iter(open.used.weak_modes());
-    wanted.extend(open.txn.locks().into_iter().filter_map(|(key, mode)| Some((parse_table_lock_key(&key)?, mode))));
+    wanted.extend(
+        open.txn.locks().list().into_iter().filter_map(|(key, mode)| Some((parse_table_lock_key(&key)?, mode))),
+    );
     let mut modes: BTreeMap<Oid, LockMode> = BTreeMap::new();
     for (table, mode) in wanted {
         let known = modes.entry(table).or_insert(weakest);
@@ -158,7 +160,7 @@ async fn lock_tables(
     }
     for (table, mode) in &modes {
         if locks::is_weak(*mode) {
-            cx.guard(open.txn.hold(&table_lock_key(*table), *mode, locks::BLOCK, Keep::Validated)).await?;
+            cx.guard(open.txn.locks().hold(&table_lock_key(*table), *mode, locks::BLOCK, Keep::Validated)).await?;
         } else if !mode.is_compatible_with(LockMode::RowExclusive) {
             let committed = cx.guard(cx.server().catalogs.latest(None)).await?;
             let storage = committed.table(*table).and_then(|table| table.storage());

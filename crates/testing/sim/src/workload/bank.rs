@@ -111,7 +111,7 @@ impl Bank {
         let outcome = gateway.transact(TxnOptions::default(), move |txn| async move {
             for number in 0..accounts {
                 let account = Account { balance: OPENING_BALANCE, transfers: 0 };
-                txn.put(account_key(number), Some(account.encode()), false)?;
+                txn.writes().put(account_key(number), Some(account.encode()), false)?;
             }
             Ok(())
         });
@@ -285,7 +285,7 @@ impl Bank {
 async fn carry_out(txn: &Transaction, transfer: Transfer, locks: bool) -> TxnResult<[u64; 2]> {
     let lock = LockSpec { mode: LockMode::Update, wait: LockWait::Block { timeout: None }, absent_too: false };
     let keys = [account_key(transfer.from), account_key(transfer.to)];
-    let found = txn.get(txn.snapshot(), &keys, locks.then_some(lock)).await?;
+    let found = txn.reads().get(txn.snapshot(), &keys, locks.then_some(lock)).await?;
     let mut counts = [0; 2];
     for (((key, found), amount), count) in
         keys.into_iter().zip(found).zip([-transfer.amount, transfer.amount]).zip(&mut counts)
@@ -297,11 +297,11 @@ async fn carry_out(txn: &Transaction, transfer: Transfer, locks: bool) -> TxnRes
         account.balance += amount;
         account.transfers += 1;
         *count = account.transfers;
-        txn.put(key, Some(account.encode()), false)?;
+        txn.writes().put(key, Some(account.encode()), false)?;
     }
     let (client, sequence) = transfer.receipt;
     let entry = [transfer.from as i64, transfer.to as i64, transfer.amount].map(i64::to_be_bytes).concat();
-    txn.put_new(row_key(JOURNAL, &[client, sequence]), entry.into())?;
+    txn.writes().put_new(row_key(JOURNAL, &[client, sequence]), entry.into())?;
     Ok(counts)
 }
 

@@ -79,7 +79,7 @@ impl Catalog {
     /// Changes a descriptor, which is in another range than the version key.
     async fn change(&self, gateway: &Gateway, descriptor: i64) -> bool {
         let outcome = gateway.transact(TxnOptions::default(), move |txn| async move {
-            txn.put(row_key(DESCRIPTORS, &[descriptor]), Some(Bytes::from_static(b"columns")), false)?;
+            txn.writes().put(row_key(DESCRIPTORS, &[descriptor]), Some(Bytes::from_static(b"columns")), false)?;
             txn.mark_catalog_change(catalog_version_key());
             Ok(())
         });

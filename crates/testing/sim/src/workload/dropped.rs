@@ -86,15 +86,15 @@ async fn make_and_drop(client: &TxnClient, table: TableId, rows: i64) -> TxnResu
     let value = Bytes::from_static(b"a row of a dropped table");
     let filling = client.begin(TxnOptions::default()).await?;
     for row in 0..rows {
-        filling.put(row_key(table, &[row]), Some(value.clone()), false)?;
+        filling.writes().put(row_key(table, &[row]), Some(value.clone()), false)?;
     }
     filling.commit().await?;
     let late = client.begin(TxnOptions::default()).await?.without_protection();
     for row in 0..rows {
-        late.put(row_key(table, &[row * 2]), Some(value.clone()), false)?;
+        late.writes().put(row_key(table, &[row * 2]), Some(value.clone()), false)?;
     }
     let dropping = client.begin(TxnOptions::default()).await?;
-    dropping.put(dropped_key(table, None), Some(dropped_value()), false)?;
+    dropping.writes().put(dropped_key(table, None), Some(dropped_value()), false)?;
     dropping.commit().await?;
     // Either outcome is allowed.
     let _outcome = late.commit().await;

@@ -88,7 +88,7 @@ impl Families {
                 let is_there = look_under_lock(&txn, &key, LockMode::Update).await?;
                 world.sleep(thinks).await;
                 if !is_there {
-                    txn.put(key, Some(Bytes::from_static(b"parent")), false)?;
+                    txn.writes().put(key, Some(Bytes::from_static(b"parent")), false)?;
                 }
                 Ok(!is_there)
             }
@@ -119,7 +119,7 @@ impl Families {
                     return Ok(());
                 }
                 world.sleep(thinks).await;
-                txn.put(key, None, true)
+                txn.writes().put(key, None, true)
             }
         });
         match outcome.await {
@@ -204,7 +204,7 @@ fn is_contested(parent: i64) -> bool {
 async fn look_under_lock(txn: &Transaction, key: &Key, mode: LockMode) -> TxnResult<bool> {
     let wait = LockWait::Block { timeout: None };
     let lock = LockSpec { mode, wait, absent_too: mode != LockMode::KeyShare };
-    let found = txn.get_latest(txn.snapshot().with_own_writes(), std::slice::from_ref(key), Some(lock)).await?;
+    let found = txn.reads().get_latest(txn.snapshot().with_own_writes(), std::slice::from_ref(key), Some(lock)).await?;
     Ok(found.into_iter().flatten().next().is_some())
 }
 
@@ -212,7 +212,7 @@ async fn look_under_lock(txn: &Transaction, key: &Key, mode: LockMode) -> TxnRes
 async fn adopt(txn: &Transaction, parent: i64, child: i64) -> TxnResult<bool> {
     let is_there = look_under_lock(txn, &row_key(PARENTS, &[parent]), LockMode::KeyShare).await?;
     if is_there {
-        txn.put(row_key(CHILDREN, &[parent, child]), Some(Bytes::from_static(b"child")), false)?;
+        txn.writes().put(row_key(CHILDREN, &[parent, child]), Some(Bytes::from_static(b"child")), false)?;
     }
     Ok(is_there)
 }

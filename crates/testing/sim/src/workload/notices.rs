@@ -59,8 +59,8 @@ impl Notices {
             let world = world.clone();
             async move {
                 world.sleep(thinks).await;
-                txn.put(row_key(NOTES, &[note.0, note.1]), Some(Bytes::from_static(b"note")), false)?;
-                txn.put(row_key(BOARD, &[place]), Some(encode(note)), false)
+                txn.writes().put(row_key(NOTES, &[note.0, note.1]), Some(Bytes::from_static(b"note")), false)?;
+                txn.writes().put(row_key(BOARD, &[place]), Some(encode(note)), false)
             }
         });
         match outcome.await {
@@ -80,7 +80,7 @@ impl Notices {
         let options = TxnOptions { read_only: true, ..TxnOptions::default() };
         let outcome = gateway.transact(options, move |txn| async move {
             let places: Vec<Key> = (0..PLACES).map(|place| row_key(BOARD, &[place])).collect();
-            let board = txn.get(txn.snapshot(), &places, None).await?;
+            let board = txn.reads().get(txn.snapshot(), &places, None).await?;
             let mut seen = Vec::new();
             for row in board.into_iter().flatten() {
                 let note = decode(&row)?;

@@ -104,7 +104,7 @@ impl OnCall {
         let outcome = gateway.transact(TxnOptions::default(), move |txn| async move {
             for pair in 0..pairs {
                 for side in [0, 1] {
-                    txn.put(doctor(pair, side), Some(Doctor { is_on: true, turn: 0 }.encode()), false)?;
+                    txn.writes().put(doctor(pair, side), Some(Doctor { is_on: true, turn: 0 }.encode()), false)?;
                 }
             }
             Ok(())
@@ -254,14 +254,14 @@ async fn take_turn(world: &World, client: &TxnClient, txn: &Transaction, turn: T
             let _may_stay_locked = client.ask(&other, RangeBody::ReleaseLocks(release)).await;
             world.sleep(thinks).await;
             // This moves the commit above the other doctor's reads, so that only the validation of the lock can stop it.
-            txn.get_latest(txn.snapshot().with_own_writes(), &[doctor(pair, side)], Some(lock)).await?;
+            txn.reads().get_latest(txn.snapshot().with_own_writes(), &[doctor(pair, side)], Some(lock)).await?;
             seen
         }
         Safeguard::Checked => {
             let mine = decode(get(txn, &doctor(pair, side), None).await?)?;
             world.sleep(thinks).await;
             let key = doctor(pair, 1 - side);
-            let found = txn.get_latest(txn.snapshot().with_own_writes(), &[key], Some(lock)).await?;
+            let found = txn.reads().get_latest(txn.snapshot().with_own_writes(), &[key], Some(lock)).await?;
             let other = decode(found.into_iter().next().flatten())?;
             if side == 0 { [mine, other] } else { [other, mine] }
         }
@@ -269,14 +269,14 @@ async fn take_turn(world: &World, client: &TxnClient, txn: &Transaction, turn: T
     let (mine, other) = (seen[side as usize], seen[1 - side as usize]);
     if !mine.is_on || other.is_on {
         let changed = Doctor { is_on: !mine.is_on, turn: number };
-        txn.put(doctor(pair, side), Some(changed.encode()), false)?;
+        txn.writes().put(doctor(pair, side), Some(changed.encode()), false)?;
     }
     Ok(seen)
 }
 
 async fn read(txn: &Transaction, pair: i64, lock: Option<LockSpec>) -> TxnResult<[Doctor; 2]> {
     let keys = [doctor(pair, 0), doctor(pair, 1)];
-    let mut found = txn.get(txn.snapshot(), &keys, lock).await?.into_iter();
+    let mut found = txn.reads().get(txn.snapshot(), &keys, lock).await?.into_iter();
     Ok([decode(found.next().flatten())?, decode(found.next().flatten())?])
 }
 

@@ -83,8 +83,8 @@ impl Prepared {
         };
         let (txn, column) = (client.begin(TxnOptions::default()).await?, random.below(COLUMNS.into()) as u32);
         let entry = [vec![number, row, column], read_cells(&txn, row).await?].concat();
-        txn.put(row_key(CELLS, &[row.into(), column.into()]), Some(encode(&[number])), false)?;
-        txn.put(row_key(LOG, &[number.into()]), Some(encode(&entry)), false)?;
+        txn.writes().put(row_key(CELLS, &[row.into(), column.into()]), Some(encode(&[number])), false)?;
+        txn.writes().put(row_key(LOG, &[number.into()]), Some(encode(&entry)), false)?;
         let outcome = if random.chance(0.4) {
             txn.commit().await.map(|_| self.note_decision(number, true))
         } else {

@@ -75,7 +75,9 @@ impl Queue {
         let jobs: Vec<Key> = (0..count).map(new_job).collect();
         let (keys, log) = (jobs.clone(), log_key(random));
         let outcome = gateway.work(TxnOptions::default(), move |txn| async move {
-            keys.into_iter().chain(log).try_for_each(|key| txn.put(key, Some(Bytes::from_static(b"job")), false))
+            keys.into_iter()
+                .chain(log)
+                .try_for_each(|key| txn.writes().put(key, Some(Bytes::from_static(b"job")), false))
         });
         match outcome.await {
             Outcome::Committed(_) => self.state.lock().inserted.extend(jobs),
@@ -96,7 +98,7 @@ impl Queue {
             let jobs = lock_jobs(&txn, Take { rows_max, reverse, by_keys }).await?;
             state.lock().claimed.extend(jobs.iter().cloned());
             own_claims.lock().clone_from(&jobs);
-            jobs.into_iter().chain(log).try_for_each(|key| txn.put(key, None, true))
+            jobs.into_iter().chain(log).try_for_each(|key| txn.writes().put(key, None, true))
         });
         let outcome = outcome.await;
         let (mut state, jobs) = (self.state.lock(), std::mem::take(&mut *claims.lock()));
@@ -172,15 +174,16 @@ fn log_key(random: &mut Random) -> Option<Key> {
 
 async fn lock_jobs(txn: &Transaction, Take { rows_max, reverse, by_keys }: Take) -> TxnResult<Vec<Key>> {
     if by_keys {
-        let untracked = txn.untracked(&[all_jobs()]);
+        let untracked = txn.reads().untracked(&[all_jobs()]);
         let keys: Vec<Key> = scan(txn, all_jobs()).await?.into_iter().map(|row| row.key).collect();
         drop(untracked);
-        let locked = txn.lock_skip_locked(txn.snapshot(), &keys, LockMode::Update, rows_max as usize).await?;
+        let locked = txn.locks().lock_skip_locked(txn.snapshot(), &keys, LockMode::Update, rows_max as usize).await?;
         return Ok(keys.into_iter().zip(locked).filter_map(|(key, is_locked)| is_locked.then_some(key)).collect());
     }
     let mut left = Some(all_jobs());
     while let Some(span) = left {
         let page = txn
+            .locks()
             .scan_skip_locked(txn.snapshot(), &ScanOp { span, reverse, rows_max, program: None }, LockMode::Update)
             .await?;
         if !page.rows.is_empty() {

@@ -22,17 +22,17 @@ pub(super) fn exclusive() -> LockSpec {
 }
 
 pub(super) async fn get(txn: &Transaction, key: &Key, lock: Option<LockSpec>) -> TxnResult<Option<Bytes>> {
-    let found = txn.get(txn.snapshot(), std::slice::from_ref(key), lock).await?;
+    let found = txn.reads().get(txn.snapshot(), std::slice::from_ref(key), lock).await?;
     Ok(found.into_iter().next().flatten())
 }
 
 pub(super) async fn scan(txn: &Transaction, span: Span) -> TxnResult<Vec<KeyValue>> {
-    txn.scan_span(span).await
+    txn.reads().scan_span(span).await
 }
 
 /// Reads the latest state, as a constraint check does. The read is not validated at commit.
 pub(super) async fn check(txn: &Transaction, span: Span) -> TxnResult<Vec<KeyValue>> {
-    txn.scan_to_end(ScanSpec { untracked: true, ..ScanSpec::new(txn.snapshot(), span) }).await
+    txn.reads().scan_to_end(ScanSpec { untracked: true, ..ScanSpec::new(txn.snapshot(), span) }).await
 }
 
 /// Encodes numbers as the value of a row.

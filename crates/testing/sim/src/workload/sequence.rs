@@ -55,7 +55,7 @@ impl Sequence {
         let outcome = gateway.transact(TxnOptions::default(), |txn| async move {
             let stored = get(&txn, &key(), Some(exclusive())).await?;
             let allocation = SequenceState::load(stored.as_deref(), &OPTIONS)?.allocate(&OPTIONS, 1);
-            txn.put(key(), Some(allocation.state.encode()), false)?;
+            txn.writes().put(key(), Some(allocation.state.encode()), false)?;
             Ok(allocation)
         });
         ERRORS.committed(&self.world, outcome.await)

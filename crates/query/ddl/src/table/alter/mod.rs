@@ -188,7 +188,7 @@ async fn alter_one(
         lost.map(|position| editor.pending.outdated_storage.remove(position)).unwrap_or_else(|| editor.table(table));
     let must_keep_rows = !allows_writers(editor, &original, actions).await?;
     let txn = editor.cx.txn;
-    let reads = (!must_keep_rows).then(|| txn.snapshot_reads());
+    let reads = (!must_keep_rows).then(|| txn.reads().snapshot_reads());
     if Box::pin(run_steps(editor, original, actions, scope, added, must_keep_rows, at_rewrite)).await?.is_break() {
         return Ok(Break(()));
     }

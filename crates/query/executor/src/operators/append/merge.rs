@@ -137,7 +137,7 @@ async fn next_batches(ctx: &Context, inputs: &mut [MergeInput]) -> Vec<SqlResult
     for input in inputs {
         reads.push(input.operator.next(ctx));
     }
-    ctx.txn().together(reads).await
+    ctx.txn().reads().together(reads).await
 }
 
 impl Operator for MergeAppend {

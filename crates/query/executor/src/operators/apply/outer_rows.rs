@@ -159,7 +159,7 @@ impl OuterRows {
     fn next_width(&mut self, ctx: &Context, subquery: &Subquery) -> usize {
         let left = self.rows.len() - self.position;
         // On a single node a read is a function call, which costs less than its share of a request.
-        let is_local = || ctx.txn().is_on_single_node() && !ctx.fast_paths().are_eager();
+        let is_local = || ctx.txn().reads().is_on_single_node() && !ctx.fast_paths().are_eager();
         if self.pause > 0 || left == 1 || !ctx.fast_paths().is_enabled(FastPath::SubqueryBatch) || is_local() {
             self.pause = self.pause.saturating_sub(1);
             return 1;

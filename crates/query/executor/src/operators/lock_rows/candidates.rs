@@ -41,7 +41,7 @@ impl Candidates {
     /// The next rows, at least one and at most `rows_max`; `None` at the end.
     pub async fn next(&mut self, ctx: &Context, rows_max: usize) -> SqlResult<Option<Batch>> {
         self.read_at.get_or_insert_with(|| ctx.txn().timestamp().at);
-        let _untracked = ctx.txn().untracked(&self.untracked);
+        let _untracked = ctx.txn().reads().untracked(&self.untracked);
         self.input.next(ctx, rows_max).await
     }
 

@@ -32,7 +32,7 @@ pub(super) fn sole_target(
         && target
             .table
             .storage()
-            .is_some_and(|storage| !ctx.txn().has_own_writes(ctx.snapshot(), &table_span(storage)));
+            .is_some_and(|storage| !ctx.txn().writes().has_own_writes(ctx.snapshot(), &table_span(storage)));
     applies.then(|| targets.map(|targets| &targets[0]))
 }
 
@@ -99,7 +99,10 @@ impl Operator for FirstAvailable {
                 let locked = match keys.is_empty() {
                     true => vec![true],
                     false => {
-                        ctx.txn().lock_skip_locked(ctx.snapshot(), &keys, self.target.mode, self.demand.rows()).await?
+                        ctx.txn()
+                            .locks()
+                            .lock_skip_locked(ctx.snapshot(), &keys, self.target.mode, self.demand.rows())
+                            .await?
                     }
                 };
                 let tried = self.waiting.drain(..locked.len()).zip(locked);

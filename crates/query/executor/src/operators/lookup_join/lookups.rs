@@ -263,7 +263,7 @@ impl Lookups {
         let mut keys: Vec<Key> = points.iter().map(|(_, key)| key.clone()).collect();
         keys.sort_unstable();
         keys.dedup();
-        let values = ctx.txn().get(ctx.snapshot(), &keys, None).await?;
+        let values = ctx.txn().reads().get(ctx.snapshot(), &keys, None).await?;
         let (mut entries, mut owners) = (Vec::new(), Vec::new());
         for (at, key) in points {
             if let Some(value) = &values[keys.binary_search(&key).expect("all keys were requested")] {

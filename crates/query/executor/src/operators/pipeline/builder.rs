@@ -129,7 +129,7 @@ impl<'b> Builder<'b> {
         let has_unread = Arc::<AtomicBool>::default();
         let is_shared = is_portable && is_spread(ctx, &scan);
         let spans = Vec::from_iter(readers.iter().filter(|_| is_shared).flat_map(ChunkReader::spans));
-        if spans.first().is_some_and(|span| !ctx.txn().replicas_of(&span.start).is_empty()) {
+        if spans.first().is_some_and(|span| !ctx.txn().reads().replicas_of(&span.start).is_empty()) {
             ctx.fast_paths().count(FastPath::ReplicaScan);
             readers.iter_mut().for_each(ChunkReader::use_followers);
         }

@@ -189,7 +189,7 @@ impl Builder<'_> {
             }
             chunks.push(chunk);
         }
-        let is_local = ctx.txn().is_on_single_node();
+        let is_local = ctx.txn().reads().is_on_single_node();
         let filter =
             |(key, column): &(usize, usize)| Ok((*column, KeyFilter::of_column(&chunks, width + key, is_local)?));
         let filters = filtered.iter().filter(|_| rows <= KEYS_MAX).map(filter).collect::<SqlResult<_>>()?;
@@ -249,7 +249,7 @@ async fn assemble(
     width: usize,
     filtered: &[(usize, usize)],
 ) -> SqlResult<(KeyIndex, Vec<Vector>, KeyFilters)> {
-    let (rows, is_local) = (parts.iter().map(|part| part.len).sum::<usize>(), ctx.txn().is_on_single_node());
+    let (rows, is_local) = (parts.iter().map(|part| part.len).sum::<usize>(), ctx.txn().reads().is_on_single_node());
     let mut jobs: Vec<Box<dyn FnOnce() -> SqlResult<Built> + Send>> =
         vec![Box::new(|| Ok(Built::Index(KeyIndex::unlinked(keys))))];
     for (key, column) in filtered.iter().copied().filter(|_| rows <= KEYS_MAX) {

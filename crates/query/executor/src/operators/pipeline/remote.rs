@@ -80,7 +80,7 @@ pub(super) struct Fetched {
 /// Whether a scan is worth spreading over the replicas of its ranges.
 pub(in crate::operators) fn is_spread(ctx: &Context, scan: &Scan) -> bool {
     ctx.fast_paths().allow(FastPath::ReplicaScan, scan.bulk_rows())
-        && !ctx.txn().is_on_single_node()
+        && !ctx.txn().reads().is_on_single_node()
         && ctx.shared.host.session().and_then(|session| session.distribution()).is_some()
 }
 
@@ -110,7 +110,7 @@ impl Remote {
         let sent = Vec::from_iter(stages.iter().take_while(is_sent).cloned());
         let reduction = reduction.filter(|_| sent.len() == stages.len());
         let mut work = Work { program: scan.program, stages: sent, reduction };
-        let read = ctx.txn().delegate_reads(ctx.snapshot(), spans);
+        let read = ctx.txn().reads().delegate(ctx.snapshot(), spans);
         let open = Open {
             timestamp: read.at.0,
             reader: read.reader.map(|txn| txn.0),
@@ -136,7 +136,7 @@ impl Remote {
     /// because it also builds the tables and merges the results.
     pub fn assign(self: &Arc<Self>, ctx: &Context, spans: &[Span], reduces: bool) -> Option<RemotePiece> {
         let (start, own) = (&spans.first()?.start, self.peers.own_node());
-        let mut nodes = ctx.txn().replicas_of(start);
+        let mut nodes = ctx.txn().reads().replicas_of(start);
         nodes.retain(|node| *node == own || self.nodes.get(node).is_some_and(|it| !it.has_failed.load(Relaxed)));
         let rank = |node: &NodeId| FixedState::default().hash_one((start, node));
         if rank(&own).is_multiple_of(2) {

@@ -134,7 +134,7 @@ impl PieceWorker {
 impl Opened {
     async fn run(&self, piece: proto::Piece) -> Option<Response> {
         let span = |span: proto::Span| Span::new(span.start.into(), span.end.into());
-        let scan = |own| self.txn.scan(ScanSpec::new(self.txn.snapshot(), span(own)));
+        let scan = |own| self.txn.reads().scan(ScanSpec::new(self.txn.snapshot(), span(own)));
         let reader = ChunkReader::of_replicas(piece.spans.into_iter().map(scan).collect(), self.columns.clone());
         let (input, mut stages) = (Piece::of_scan(reader, 0, Arc::default()), self.work.stages_for_piece());
         match self.work.reduction.clone().filter(|_| piece.reduces) {

@@ -75,7 +75,7 @@ impl BlockSample {
     /// Reads the first rows of the rest, and opens the window after them.
     async fn probe(&mut self, ctx: &Context) -> SqlResult<()> {
         let spec = ScanSpec { rows_max: self.probe_rows, ..ScanSpec::new(ctx.snapshot(), self.rest.clone()) };
-        let page = ctx.txn().scan(spec).next_page().await?;
+        let page = ctx.txn().reads().scan(spec).next_page().await?;
         ctx.count_reads(&self.scan, 0, page.len() as u64);
         let Some((first, last)) = page.first().zip(page.last()) else {
             self.rest.start = self.rest.end.clone();

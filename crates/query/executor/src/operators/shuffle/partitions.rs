@@ -17,7 +17,7 @@ pub(super) struct Tasks {
 impl Tasks {
     /// Adds the inputs to the transaction's read set, and gives the tasks its timestamp.
     pub fn delegate_reads(&mut self, ctx: &Context) {
-        let read = ctx.txn().delegate_reads(ctx.snapshot(), self.inputs.iter().flat_map(|(_, spans)| spans));
+        let read = ctx.txn().reads().delegate(ctx.snapshot(), self.inputs.iter().flat_map(|(_, spans)| spans));
         (self.common.timestamp, self.common.reader) = (read.at.0, read.reader.map(|txn| txn.0));
     }
 

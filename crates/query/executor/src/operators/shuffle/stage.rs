@@ -125,7 +125,7 @@ impl Stage {
             let Some((mut fragment, parts)) = scan::plan_fragment(ctx, &node, &reader, wanted).await? else {
                 return Ok(None);
             };
-            if parts.iter().flatten().any(|span| ctx.txn().has_own_writes(ctx.snapshot(), span)) {
+            if parts.iter().flatten().any(|span| ctx.txn().writes().has_own_writes(ctx.snapshot(), span)) {
                 return Ok(None);
             }
             ctx.fast_paths().count(env::FastPath::Fragment);

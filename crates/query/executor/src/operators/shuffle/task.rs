@@ -184,7 +184,7 @@ impl Input {
         let program = Some(input.fragment.clone().into());
         let spec = ScanSpec { program, ..ScanSpec::new(ctx.snapshot(), Span::default()) };
         let spans = input.spans.iter().map(|span| Span::new(span.start[..].into(), span.end[..].into()));
-        let scans = spans.map(|span| ctx.txn().scan(ScanSpec { span, ..spec.clone() })).collect();
+        let scans = spans.map(|span| ctx.txn().reads().scan(ScanSpec { span, ..spec.clone() })).collect();
         Ok(Input { part: Part::new(scans, width), batches: VecDeque::new(), keys, width, rows: Arc::default() })
     }
 }

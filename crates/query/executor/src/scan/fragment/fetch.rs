@@ -76,7 +76,7 @@ impl RowFetch {
             ctx.note_large_values();
             page = Page::of_rows(std::mem::take(&mut self.rows));
         } else if !self.rows.is_empty() {
-            let reads = ctx.txn().side_reads(ctx.snapshot());
+            let reads = ctx.txn().reads().side_reads(ctx.snapshot());
             let (count, result) = reduce_first(&reads, &self.fragment, &self.rows).await?;
             self.rows.drain(..count);
             result.iter().try_for_each(|result| page.add(result, self.fragment.width()))?;
@@ -92,7 +92,7 @@ impl RowFetch {
     async fn fetch(&mut self, ctx: &Context) -> SqlResult<Vec<Bytes>> {
         let count = self.keys.len().min(BLOCK_ROWS_MAX);
         let keys = &self.keys.make_contiguous()[..count];
-        let found = ctx.txn().get_reduced(ctx.snapshot(), keys, &self.encoded).await?;
+        let found = ctx.txn().reads().get_reduced(ctx.snapshot(), keys, &self.encoded).await?;
         if found.reduced + found.rows.len() != count {
             let message =
                 format!("an index entry of \"{}\" points to a row that does not exist", self.format.table.name);

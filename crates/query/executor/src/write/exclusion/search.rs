@@ -132,7 +132,7 @@ impl<'s> Search<'s> {
             let count = SpatialSpan::round_size(pending.iter().map(|(_, span)| span));
             let round: Vec<(usize, SpatialSpan)> = pending.drain(..count).collect();
             let specs: Vec<ScanSpec> = round.iter().map(|(_, it)| self.spec(&it.span(), false, it.limit)).collect();
-            let pages = self.ctx.txn().scan_many(specs).await?;
+            let pages = self.ctx.txn().reads().scan_many(specs).await?;
             let (locator, mut suspects) = (self.index.table().locator(format)?, Vec::new());
             for ((at, span), page) in round.into_iter().zip(pages) {
                 let ((entries, rest), probes) = (span.advance(page, None)?, &self.probes[at..=at]);
@@ -198,7 +198,7 @@ impl<'s> Search<'s> {
             let span = IndexFormat::window_span(&probes[0].prefix, &Window::of_classes(1, CLASSES));
             specs.extend([false, true].map(|reverse| self.spec(&span, reverse, 1)));
         }
-        let ends = self.ctx.txn().scan_many(specs).await?;
+        let ends = self.ctx.txn().reads().scan_many(specs).await?;
         let classes = groups.iter().zip(ends.chunks(2)).map(|(probes, ends)| {
             let class = |end: &Vec<KeyValue>| self.extent_in(&end.first()?.key, &probes[0].prefix).map(Extent::class);
             class(&ends[0]).unwrap_or(1)..=class(&ends[1]).unwrap_or(CLASSES)
@@ -216,7 +216,7 @@ impl<'s> Search<'s> {
         let round: Vec<Stretch<'s>> = pending.drain(..pending.len().min(ROUND_SPANS)).collect();
         let limit = if scope == ExclusionScope::Neighbours { 1 } else { ROUND_ENTRIES / round.len() };
         let specs: Vec<ScanSpec> = round.iter().map(|it| self.spec(&it.span, it.reverse, limit)).collect();
-        let pages = self.ctx.txn().scan_many(specs).await?;
+        let pages = self.ctx.txn().reads().scan_many(specs).await?;
         let (locator, mut suspects) = (self.index.table().locator(self.index.format())?, Vec::new());
         for (Stretch { probes, span, reverse }, page) in round.into_iter().zip(pages) {
             if let Some(last) = page.last().filter(|_| page.len() >= limit && scope != ExclusionScope::Neighbours) {
@@ -239,7 +239,7 @@ impl<'s> Search<'s> {
         let (ctx, index, format) = (self.ctx, self.index, self.index.format());
         let row_keys: Vec<Key> = suspects.iter().map(|suspect| suspect.row_key.clone()).collect();
         let values = match self.read {
-            ExclusionRead::Snapshot => ctx.txn().get(ctx.snapshot().with_own_writes(), &row_keys, None).await?,
+            ExclusionRead::Snapshot => ctx.txn().reads().get(ctx.snapshot().with_own_writes(), &row_keys, None).await?,
             _ => latest::get(ctx, &row_keys, None).await?,
         };
         let rows = latest::decode(ctx, index.table(), &row_keys, values, &|at| index.columns.contains(&at)).await?;

@@ -102,7 +102,7 @@ impl<'k> ChildAccess<'k> {
         let (key, span) = (self.key, self.index().span());
         let mut others = (0..key.child.columns.len()).rev().filter(|at| !self.prefix.contains(at));
         let Some(filter) = others.find_map(|at| self.is_among(ctx, at, parent_keys)) else { return Ok(None) };
-        if !self.index().is_primary() || ctx.txn().has_own_writes(ctx.snapshot().with_own_writes(), &span) {
+        if !self.index().is_primary() || ctx.txn().writes().has_own_writes(ctx.snapshot().with_own_writes(), &span) {
             return Ok(None);
         }
         let mut reader = Reader::new(ctx, &Scan::new(key.child.table().clone(), key.descriptor.columns.clone()))?;

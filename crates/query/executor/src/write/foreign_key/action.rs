@@ -136,7 +136,7 @@ impl<'a> Cascade<'a> {
         let batch_rows = self.batch_rows(ctx, &found)?;
         let options = StoreOptions { allows_swaps: true, ..StoreOptions::default() };
         let (mut prepared, mut still_referenced) = (Vec::new(), BTreeSet::new());
-        let (mut memory, mut bytes) = (ctx.txn().pinned_charge(), 0);
+        let (mut memory, mut bytes) = (ctx.txn().writes().pinned_charge(), 0);
         for Found { plan, key, count } in found {
             let columns = self.columns_in(&plan)?;
             for _ in 0..count {

@@ -174,8 +174,8 @@ impl<'k> Children<'k> {
         let access = ChildAccess::choose(ctx, self.key);
         let program = access.program(ctx, &self.distinct).await?;
         let spans = access.spans(ctx, &self.distinct)?;
-        if !spans.is_empty() && !ctx.txn().owns(&access.index().span()) {
-            self.searched_at = ctx.txn().timestamp_for_check().await?;
+        if !spans.is_empty() && !ctx.txn().writes().owns(&access.index().span()) {
+            self.searched_at = ctx.txn().reads().timestamp_for_check().await?;
         }
         let spec = ScanSpec {
             program: program.clone(),
@@ -253,10 +253,10 @@ async fn read_rows(
 ) -> SqlResult<Vec<Option<Bytes>>> {
     ctx.yield_if_due().await?;
     if let (None, Some(at)) = (lock, searched_at) {
-        return Ok(ctx.txn().get_checked_at(ctx.snapshot().with_own_writes(), keys, at).await?);
+        return Ok(ctx.txn().reads().get_checked_at(ctx.snapshot().with_own_writes(), keys, at).await?);
     }
     if lock.is_some_and(|lock| is_for_change(lock.mode)) && ctx.txn().isolation() != Isolation::ReadCommitted {
-        return Ok(ctx.txn().get(ctx.snapshot().with_own_writes(), keys, lock).await?);
+        return Ok(ctx.txn().reads().get(ctx.snapshot().with_own_writes(), keys, lock).await?);
     }
     let values = latest::get(ctx, keys, lock).await?;
     // KEY SHARE notices neither a new row nor a new reference, so it may have returned the state of the snapshot.

@@ -52,7 +52,8 @@ impl QueuedKeys {
     /// Updates are never split, because parents may have exchanged their keys.
     pub fn next_changes(&mut self, ctx: &Context) -> SqlResult<Option<KeyChanges>> {
         let (mut old, mut new, mut bytes) = (Vec::new(), self.is_update.then(Vec::new), 0);
-        let (mut memory, bytes_max) = (ctx.txn().pinned_charge(), ctx.shared.memory.available_bytes() / MEMORY_DIVISOR);
+        let (mut memory, bytes_max) =
+            (ctx.txn().writes().pinned_charge(), ctx.shared.memory.available_bytes() / MEMORY_DIVISOR);
         while (self.is_update || old.len() < COMBINED_DELETES_MAX && bytes <= bytes_max)
             && let Some(batch) = self.rows.batch_at(&mut self.next)?
         {

@@ -68,7 +68,7 @@ impl Parents {
         let found = match read {
             ParentRead::Locked => lock_entries(ctx, &wanted).await?,
             ParentRead::Snapshot => {
-                let found = ctx.txn().get(ctx.snapshot().with_own_writes(), &wanted, None).await?;
+                let found = ctx.txn().reads().get(ctx.snapshot().with_own_writes(), &wanted, None).await?;
                 found.iter().map(Option::is_some).collect()
             }
         };
@@ -131,7 +131,7 @@ async fn lock_entries(ctx: &Context, entries: &[Key]) -> SqlResult<SmallVec<[boo
     }
     let gone: Vec<Key> =
         entries.iter().zip(&found).filter(|(_, exists)| !**exists).map(|(key, _)| key.clone()).collect();
-    let seen = ctx.txn().get(ctx.snapshot().with_own_writes(), &gone, None).await?;
+    let seen = ctx.txn().reads().get(ctx.snapshot().with_own_writes(), &gone, None).await?;
     match gone.into_iter().zip(seen).find(|(_, value)| value.is_some()) {
         Some((key, _)) => {
             Err(TxnError::Serialization { why: Conflict::Overwritten, key: Some(key), other: None }.into())

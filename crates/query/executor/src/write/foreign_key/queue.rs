@@ -167,7 +167,7 @@ impl ReferentialQueue {
         let may_be_pending = |old: &Row| -> SqlResult<bool> {
             let was_deferred = || ctx.shared.deferred.as_ref().is_some_and(|it| it.has_deferred(key.descriptor.oid));
             Ok((key.descriptor.deferrable || was_deferred())
-                && ctx.txn().first_writer(&plan.row_key(old)?)?.is_some_and(|first| first != command))
+                && ctx.txn().writes().first_writer(&plan.row_key(old)?)?.is_some_and(|first| first != command))
         };
         let mut rows: SmallVec<[&Row; 2]> = SmallVec::new();
         for change in changes {

@@ -62,10 +62,10 @@ impl UserCast {
 pub(super) async fn convert(ctx: &Context, child: &Table, cast: &SqlResult<Expr>, value: &Datum) -> SqlResult<Datum> {
     let cast = cast.as_ref().map_err(SqlError::clone)?;
     let _as_owner = ctx.session()?.run_as(ctx.shared.catalog.owner_of_code(child)?);
-    let writes = ctx.txn().write_count();
+    let writes = ctx.txn().writes().count();
     let converted = ctx.value(cast, std::slice::from_ref(value)).await?;
     // A write could outdate the rows that the caller has read.
-    if ctx.txn().write_count() != writes {
+    if ctx.txn().writes().count() != writes {
         return Err(SqlError::not_supported("a write by the cast function of a foreign key"));
     }
     Ok(converted)

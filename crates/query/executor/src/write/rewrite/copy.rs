@@ -63,14 +63,14 @@ pub fn copy_batch<'a>(
         while let Some(group) = groups.next().await? {
             let (is_first, count) = (copied.rows == 0, group.len() as u64);
             let next = group.last().map(|entry| entry.key.successor());
-            txn.set_lock_timeout((batch.rows_max > 1).then_some(LOCK_TIMEOUT));
+            txn.locks().set_timeout((batch.rows_max > 1).then_some(LOCK_TIMEOUT));
             // Writers may be waiting for an earlier group, so even a short wait could close a cycle.
             let lock = if is_first { CLAIM } else { LockSpec { wait: LockWait::NoWait, ..CLAIM } };
             let unlinked = match rewrite.lock_unlinked(ctx, group, lock).await {
                 Err(error) if error.kind() == ErrorKind::LockNotAvailable && !is_first => return Ok(copied),
                 unlinked => unlinked?,
             };
-            txn.set_lock_timeout(Some(LOCK_TIMEOUT));
+            txn.locks().set_timeout(Some(LOCK_TIMEOUT));
             let copying = Box::pin(rewrite.copy(ctx, unlinked));
             if is_first {
                 copying.await?;
@@ -79,9 +79,9 @@ pub fn copy_batch<'a>(
             }
             copied = CopiedBatch { rows: copied.rows + count, next };
             if copied.rows >= RUN_ROWS_MIN {
-                txn.prefer_runs();
+                txn.writes().prefer_runs();
             }
-            let is_full = copied.rows == batch.rows_max || txn.buffered_bytes() >= BYTES_MAX;
+            let is_full = copied.rows == batch.rows_max || txn.writes().buffered_bytes() >= BYTES_MAX;
             if is_full || env.now().since(began) >= DURATION_MAX {
                 return Ok(copied);
             }
@@ -112,7 +112,7 @@ impl RewritePlan {
         let keys: Vec<Key> =
             group.into_iter().zip(found).filter(|(_, link)| link.is_none()).map(|(entry, _)| entry.key).collect();
         let Some((first, last)) = keys.first().zip(keys.last()) else { return Ok(Vec::new()) };
-        let mut scan = ctx.txn().scan(latest::scan_spec(ctx, Span::new(first.clone(), last.successor())));
+        let mut scan = ctx.txn().reads().scan(latest::scan_spec(ctx, Span::new(first.clone(), last.successor())));
         let (mut unlinked, mut wanted) = (Vec::with_capacity(keys.len()), keys.iter().peekable());
         while !scan.has_ended() {
             let page = scan.next_page().await?;
@@ -151,7 +151,7 @@ struct Groups {
 
 impl Groups {
     fn new(ctx: &Context, span: Span, rows_max: u64) -> Groups {
-        let scan = ctx.txn().scan(ScanSpec { rows_max, ..latest::scan_spec(ctx, span) });
+        let scan = ctx.txn().reads().scan(ScanSpec { rows_max, ..latest::scan_spec(ctx, span) });
         Groups { scan: Box::new(scan), page: Vec::new().into_iter() }
     }
 

@@ -81,7 +81,7 @@ async fn analyze(
     // Like an index, the statistics of a copy are part of it.
     let rows = table.storage().map(table_span).unwrap_or_default();
     let sampling = Box::pin(analysis.run(table, table.row_columns().filter(is_wanted).collect()));
-    let mut statistics = analysis.txn.derive_from(rows, sampling).await?;
+    let mut statistics = analysis.txn.reads().derive_from(rows, sampling).await?;
     let (server, own) = (cx.server(), cx.session().own_statistics());
     if let Some(earlier) = server.statistics.visible(&own, table).await? {
         let others = table.row_columns().filter(|column| !is_wanted(column));

@@ -93,7 +93,7 @@ fn require_unchanged(cx: &StatementContext, changed: &ChangedKeys, key: &[Datum]
     };
     for (command, key) in changed.rows.range((values.clone(), *tables.start())..=(values, *tables.end())).map(|it| it.1)
     {
-        if open.txn.write_since(*command, key)?.is_some() {
+        if open.txn.writes().write_since(*command, key)?.is_some() {
             return Err(SqlError::not_supported(
                 "WHERE CURRENT OF on a row whose primary key has changed or been reused",
             )

@@ -113,12 +113,12 @@ impl<'a> Access<'a> {
 
     /// Makes DROP ROLE wait for this transaction, and then find the new object.
     async fn keep_role(&self, role: Oid) -> SqlResult<()> {
-        let keys = self.ctx.txn().unlocked_among(&[descriptor_key(DescriptorKind::Role, role)]);
+        let keys = self.ctx.txn().locks().unlocked_among(&[descriptor_key(DescriptorKind::Role, role)]);
         if role == builtin::ROOT || role == PUBLIC_ROLE || builtin::roles::by_oid(role).is_some() || keys.is_empty() {
             return Ok(());
         }
         let lock = LockSpec { mode: LockMode::KeyShare, wait: LockWait::Block { timeout: None }, absent_too: false };
-        match self.ctx.txn().get_latest(self.ctx.snapshot().with_own_writes(), &keys, Some(lock)).await?.pop() {
+        match self.ctx.txn().reads().get_latest(self.ctx.snapshot().with_own_writes(), &keys, Some(lock)).await?.pop() {
             Some(Some(_)) => Ok(()),
             _ => Err(SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("role {} was concurrently dropped", role.0))),
         }

@@ -28,7 +28,7 @@ pub fn stored_rows(ctx: &Context, database: Oid, table: Oid, request: &ViewReque
             }
             _ => None,
         });
-        Ok(ctx.txn().scan(LargeObjects::of(catalog, database, ctx.txn(), ctx.snapshot())?.entries(index, oid)))
+        Ok(ctx.txn().reads().scan(LargeObjects::of(catalog, database, ctx.txn(), ctx.snapshot())?.entries(index, oid)))
     };
     Ok(Some(match table {
         PG_LARGEOBJECT => StoredRows { scan: scan(LargeObject::PAGES)?, decode: page },

@@ -16,7 +16,14 @@ pub(super) async fn execute(txn: &Transaction, statement: &Statement) -> TxnResu
         Statement::Get { row, locks } => return Ok(read(txn, &key_of(row), *locks).await?.into_iter().collect()),
         Statement::GetAll(rows) => {
             let keys: Vec<Key> = rows.iter().map(key_of).collect();
-            return txn.get(txn.snapshot(), &keys, None).await?.iter().flatten().map(|value| decode(value)).collect();
+            return txn
+                .reads()
+                .get(txn.snapshot(), &keys, None)
+                .await?
+                .iter()
+                .flatten()
+                .map(|value| decode(value))
+                .collect();
         }
         Statement::Scan(prefix) => return values(&scan(txn, Span::prefix(key_of(prefix))).await?),
         Statement::Last(table) => {
@@ -25,30 +32,30 @@ pub(super) async fn execute(txn: &Transaction, statement: &Statement) -> TxnResu
                 rows_max: 1,
                 ..ScanSpec::new(txn.snapshot(), rows_span(TableId(table.0.into()), &[]))
             };
-            let mut last = txn.scan(spec);
+            let mut last = txn.reads().scan(spec);
             return values(&last.next_page().await?);
         }
         Statement::Insert(row, numbers, Uniqueness::Assumed) | Statement::Put(row, numbers) => {
-            txn.put(key_of(row), Some(encode(numbers)), false)?;
+            txn.writes().put(key_of(row), Some(encode(numbers)), false)?;
         }
         Statement::Insert(row, numbers, uniqueness) => {
             let key = key_of(row);
-            if *uniqueness == Uniqueness::Locked && !txn.lock_implicitly(&[&key[..]]).await? {
+            if *uniqueness == Uniqueness::Locked && !txn.locks().lock_implicitly(&[&key[..]]).await? {
                 read(txn, &key, true).await?;
             }
-            txn.put_new(key, encode(numbers))?;
+            txn.writes().put_new(key, encode(numbers))?;
         }
-        Statement::Delete(row) => txn.put(key_of(row), None, false)?,
+        Statement::Delete(row) => txn.writes().put(key_of(row), None, false)?,
         Statement::Append { row, number, locks } => {
             let key = key_of(row);
             let mut numbers = read(txn, &key, *locks).await?.unwrap_or_default();
             numbers.push(*number);
-            txn.put(key, Some(encode(&numbers)), false)?;
+            txn.writes().put(key, Some(encode(&numbers)), false)?;
         }
         Statement::Swap { row, from, to, locks } => {
             let key = key_of(row);
             if read(txn, &key, *locks).await? == Some(vec![*from]) {
-                txn.put(key, Some(encode(&[*to])), false)?;
+                txn.writes().put(key, Some(encode(&[*to])), false)?;
                 return Ok(vec![vec![*to]]);
             }
         }
