@@ -73,7 +73,8 @@ fast_paths! {
     CatalogKeyHint: "catalog key hint", 1;
     UnreadValue: "unread value", 1;
     ForwardedWrite: "forwarded write", 1;
-    ValidatedCommit: "validated commit", 1;
+    // The commit of a speculation at its proxy.
+    Speculation: "validated commit", 1;
     GlobalRead: "global read", 1;
     BeginWithLock: "begin with lock", 1;
     RowIdSlice: "row id slice", 1;

@@ -1,16 +1,16 @@
 //! A transaction that another node, the *proxy*, runs for its gateway (docs/internals/decisions/0090-forwarded-writes.md).
 //!
 //! ```text
-//!   gateway                                          proxy, which leads the anchor's range
-//!     ── id, deadline, anchor, statement ──────────► admit the id once; fetch a timestamp; run; commit
+//!   gateway                                          proxy, which leads the write scope's range
+//!     ── id, deadline, write scope, statement ─────► admit the id once; fetch a timestamp; run; commit
 //!     ◄───────────────────── status, a spare id ───
 //!   without a response:
 //!     wait until the oracle has passed the deadline
-//!     fence the anchor there, and look for the versions that the id has written
+//!     fence the write scope there, and look for the versions that the id has written
 //! ```
 //!
-//! The *anchor* is a list of disjoint spans that hold few rows, often just one key. The transaction writes in its anchor if it
-//! writes anything, and commits at or below the deadline. So the gateway learns the outcome from the anchor alone, even if the
+//! The *write scope* is a list of disjoint spans that hold few rows, often just one key. The transaction writes in its write scope if it
+//! writes anything, and commits at or below the deadline. So the gateway learns the outcome from the write scope alone, even if the
 //! proxy has died.
 
 pub(crate) mod ids;
@@ -23,7 +23,7 @@ use bytes::Bytes;
 use env::{BoxFuture, Mono, probe};
 use futures::future::try_join_all;
 use keyspace::{Key, NodeId, Span, Timestamp, TxnId};
-use rpc::forward::{AnchorSpan, AnchorWrite, ForwardRequest, ForwardResponse, Status};
+use rpc::forward::{ForwardRequest, ForwardResponse, ScopeSpan, ScopeWrite, Status};
 use rpc::range::{CheckKeysReply, CheckKeysRequest, ExportRequest, RangeBody, RangeReply};
 
 use crate::error::unexpected;
@@ -40,7 +40,7 @@ const WINDOW: Duration = Duration::from_millis(500);
 /// The keys whose writers a search checks at the same time.
 const CHECKS_MAX: usize = 64;
 
-/// A key of the anchor that the transaction has written.
+/// A key of the write scope that the transaction has written.
 #[derive(Debug)]
 pub struct WrittenRow {
     pub key: Key,
@@ -51,7 +51,7 @@ pub struct WrittenRow {
 /// How a forwarded transaction has ended.
 #[derive(Debug)]
 pub enum Forwarded {
-    /// It has committed. The rows are in the order of the anchor's spans, and within each in key order.
+    /// It has committed. The rows are in the order of the write scope's spans, and within each in key order.
     Written(Vec<WrittenRow>),
     Unchanged,
     /// It has had no effect, so the gateway runs the statement.
@@ -94,7 +94,7 @@ pub struct ProxyTicket {
     deadline: Timestamp,
     /// The transaction reads at it, and makes its hidden row ids from it, so that they follow those of earlier statements.
     start: UnusedTimestamp,
-    pub anchor: Vec<Span>,
+    pub write_scope: Vec<Span>,
 }
 
 impl ProxyTicket {
@@ -110,9 +110,9 @@ impl TxnClient {
     }
 
     /// The other node that is known to lead the start of each span.
-    pub fn proxy_of(&self, anchor: &[Span]) -> Option<NodeId> {
+    pub fn proxy_of(&self, write_scope: &[Span]) -> Option<NodeId> {
         let router = &self.shared.router;
-        let mut leaders = anchor.iter().map(|span| router.remote_leader(&*router.cached(&span.start)?));
+        let mut leaders = write_scope.iter().map(|span| router.remote_leader(&*router.cached(&span.start)?));
         let first = leaders.next()??;
         leaders.all(|leader| leader == Some(first)).then_some(first)
     }
@@ -169,12 +169,12 @@ impl TxnClient {
             probe!("forwarded_write_not_admitted");
             return ForwardResponse::default();
         }
-        let span = |span: &AnchorSpan| Span::new(Key::new(span.start.clone()), Key::new(span.end.clone()));
-        let anchor = match &request.spans[..] {
-            [] => vec![Span::point(Key::new(request.anchor.clone()))],
+        let span = |span: &ScopeSpan| Span::new(Key::new(span.start.clone()), Key::new(span.end.clone()));
+        let write_scope = match &request.spans[..] {
+            [] => vec![Span::point(Key::new(request.first_key.clone()))],
             spans => spans.iter().map(span).collect(),
         };
-        let ProxyReply { outcome, generated, footprint } = run(ProxyTicket { id, deadline, start, anchor }).await;
+        let ProxyReply { outcome, generated, footprint } = run(ProxyTicket { id, deadline, start, write_scope }).await;
         let (status, mut rows) = match outcome {
             Some(Forwarded::Written(rows)) => (Status::Written, rows),
             Some(Forwarded::Unchanged) => (Status::Unchanged, Vec::new()),
@@ -183,8 +183,8 @@ impl TxnClient {
             None => (Status::Unknown, Vec::new()),
         };
         let value = if request.spans.is_empty() { rows.pop().and_then(|row| row.value) } else { None };
-        let writes = rows.into_iter().map(|row| AnchorWrite { key: row.key.to_bytes(), value: row.value }).collect();
-        let leader = self.shared.router.cached_leader(&request.anchor).map_or(0, |leader| leader.0);
+        let writes = rows.into_iter().map(|row| ScopeWrite { key: row.key.to_bytes(), value: row.value }).collect();
+        let leader = self.shared.router.cached_leader(&request.first_key).map_or(0, |leader| leader.0);
         let (ranges, nodes) = footprint.map_or((0, 0), |it| (it.ranges, it.nodes));
         let spare = spare.timestamp();
         ForwardResponse {
@@ -222,21 +222,21 @@ impl<'c> Forwarding<'c> {
     }
 
     /// Sends the statement. If the reply has no outcome, only [`Forwarding::resolve`] can tell it.
-    pub fn send<'a>(&'a self, anchor: &'a [Span], statement: Bytes) -> BoxFuture<'a, ProxyReply> {
+    pub fn send<'a>(&'a self, write_scope: &'a [Span], statement: Bytes) -> BoxFuture<'a, ProxyReply> {
         Box::pin(async move {
-            let (shared, first) = (&self.client.shared, &anchor[0].start);
+            let (shared, first) = (&self.client.shared, &write_scope[0].start);
             let route = shared.router.cached(first);
             let Some((leader, route)) = route.and_then(|route| Some((shared.router.remote_leader(&route)?, route)))
             else {
                 return Forwarded::Declined.into();
             };
-            let is_one_key = matches!(anchor, [span] if span.as_point().is_some());
-            let span = |span: &Span| AnchorSpan { start: span.start.to_bytes(), end: span.end.to_bytes() };
-            let spans = if is_one_key { Vec::new() } else { anchor.iter().map(span).collect() };
+            let is_one_key = matches!(write_scope, [span] if span.as_point().is_some());
+            let span = |span: &Span| ScopeSpan { start: span.start.to_bytes(), end: span.end.to_bytes() };
+            let spans = if is_one_key { Vec::new() } else { write_scope.iter().map(span).collect() };
             let request = ForwardRequest {
                 txn: self.id.0,
                 deadline: self.deadline.0,
-                anchor: first.to_bytes(),
+                first_key: first.to_bytes(),
                 statement,
                 spans,
             };
@@ -247,7 +247,7 @@ impl<'c> Forwarding<'c> {
                 let id = UnusedId::received(CatalogTimestamp { at, catalog, unsettled: catalog == Timestamp::ZERO });
                 shared.spare_ids.put(SpareId { id, requested: self.began }, shared.env.now());
             }
-            let row = |write: AnchorWrite| WrittenRow { key: Key::new(write.key), value: write.value };
+            let row = |write: ScopeWrite| WrittenRow { key: Key::new(write.key), value: write.value };
             let outcome = match response.status() {
                 Status::Written if is_one_key => {
                     Some(Forwarded::Written(vec![WrittenRow { key: first.clone(), value: response.value }]))
@@ -268,9 +268,9 @@ impl<'c> Forwarding<'c> {
     }
 
     /// Decides the outcome without the proxy. Its only error is [`TxnError::OutcomeUnknown`].
-    pub fn resolve<'a>(&'a self, anchor: &'a [Span]) -> BoxFuture<'a, TxnResult<Forwarded>> {
+    pub fn resolve<'a>(&'a self, write_scope: &'a [Span]) -> BoxFuture<'a, TxnResult<Forwarded>> {
         Box::pin(async move {
-            self.search(anchor).await.map_err(|error| {
+            self.search(write_scope).await.map_err(|error| {
                 self.client.shared.metrics.outcomes_unknown.inc();
                 TxnError::OutcomeUnknown { why: error.to_string() }
             })
@@ -280,10 +280,10 @@ impl<'c> Forwarding<'c> {
     /// An export fences its span and waits for the intents in it, so it returns every version that the transaction will ever
     /// have, even of rows that were changed since. No other transaction has the same commit timestamp, so one key of each
     /// timestamp is checked, and the timestamp then identifies all rows.
-    async fn search(&self, anchor: &[Span]) -> TxnResult<Forwarded> {
+    async fn search(&self, write_scope: &[Span]) -> TxnResult<Forwarded> {
         let at = self.pass_deadline().await?;
         let (mut checked, mut committed_at, mut rows) = (BTreeSet::new(), None, Vec::new());
-        for span in anchor {
+        for span in write_scope {
             let span = if env::sabotage("search_one_key") { Span::point(span.start.clone()) } else { span.clone() };
             let mut next = Some(ExportRequest::new(span, Some(self.id.start()), at));
             while let Some(request) = next {

@@ -36,12 +36,12 @@ impl Transaction {
 
 impl<'t> BufferedWrites<'t> {
     /// The rows that the commit of a forwarded transaction would report. `None` if it must not commit, because it has
-    /// writes but none in its anchor.
-    pub fn writes_in(self, anchor: &[Span]) -> TxnResult<Option<Vec<WrittenRow>>> {
+    /// writes but none in its write scope.
+    pub fn writes_in(self, write_scope: &[Span]) -> TxnResult<Option<Vec<WrittenRow>>> {
         let state = &mut *self.core().state.lock();
         state.buffer.sort_backlog()?;
         let (below, mut rows) = (state.commands.advance(), Vec::new());
-        for span in anchor {
+        for span in write_scope {
             state.buffer.visit(span, false, below, |written| {
                 rows.push(WrittenRow { key: written.to_key(), value: written.write.value.map(Bytes::copy_from_slice) });
                 ControlFlow::Continue(())

@@ -83,7 +83,7 @@ pub use routine_result::{ReturnedRows, RoutineResult};
 pub use row_buffer::RowBuffer;
 pub use row_format::{Formats, TableFormat};
 pub use row_locks::{OnNewer, rechecks_all};
-pub use row_write::{Anchor, Insertion, RowWrite, WriteResult};
+pub use row_write::{Insertion, RowWrite, WriteResult, WriteScope};
 pub use scope::Scope;
 pub use spill::{SpillSpace, Spool};
 pub use stepping::SettingUse;

@@ -16,7 +16,7 @@ use types::keys::KeyColumn;
 use types::rows::Layout;
 use types::{Datum, Oid, Row};
 
-pub use self::insertion::{Anchor, Insertion};
+pub use self::insertion::{Insertion, WriteScope};
 use crate::row_format::{Formats, TableFormat, decode_row, malformed};
 
 /// An INSERT of a few rows, or an UPDATE or DELETE whose condition includes the whole primary key, whatever else the write has

@@ -95,8 +95,8 @@ fn sum(bounds: &[(Position, u64)]) -> u64 {
 
 /// The coarsest cut between two consecutive positions.
 fn cut_between(before: &Position, at: &Position) -> Option<(Level, Position)> {
-    if before.anchor != at.anchor {
-        let cut = Position::ungrouped(row_boundary(&before.anchor, &at.anchor));
+    if before.origin != at.origin {
+        let cut = Position::ungrouped(row_boundary(&before.origin, &at.origin));
         return Some((if cut.is_at_table() { Level::Table } else { Level::Value }, cut));
     }
     if before.value != at.value {

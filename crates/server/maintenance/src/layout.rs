@@ -50,7 +50,7 @@ pub struct Group {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Position {
     /// The start of the group's first member. Outside of groups, the key itself.
-    pub anchor: Key,
+    pub origin: Key,
     /// The encoded leading value. It is empty outside of groups.
     pub value: Key,
     /// The whole key, which orders the members and their rows. It is empty outside of groups, and at the start of a value.
@@ -59,24 +59,24 @@ pub struct Position {
 
 impl Position {
     pub fn ungrouped(key: Key) -> Position {
-        Position { anchor: key, value: Key::MIN, key: Key::MIN }
+        Position { origin: key, value: Key::MIN, key: Key::MIN }
     }
 
     /// True at the start of a table.
     pub fn is_at_table(&self) -> bool {
-        let mut rest = &self.anchor[..];
+        let mut rest = &self.origin[..];
         encoding::take_uint(&mut rest).is_some() && rest.is_empty()
     }
 
     /// False at the start of a table, of an index, and of a group's value.
     pub fn is_at_row(&self) -> bool {
-        let is_at_prefix = self.is_at_table() || index_prefix(&self.anchor) == Some(&self.anchor[..]);
+        let is_at_prefix = self.is_at_table() || index_prefix(&self.origin) == Some(&self.origin[..]);
         !self.key.is_empty() || !is_at_prefix
     }
 
     /// A key that shows the position to a reader.
     pub fn label(&self) -> Key {
-        if self.key.is_empty() { concat(&self.anchor, &self.value) } else { self.key.clone() }
+        if self.key.is_empty() { concat(&self.origin, &self.value) } else { self.key.clone() }
     }
 }
 
@@ -88,7 +88,7 @@ impl Group {
     }
 
     /// The keys of each member for the values in `values`, whose end may be [`Key::MAX`].
-    pub fn slices<'g>(&'g self, values: &'g Span) -> impl Iterator<Item = Span> + 'g {
+    pub fn spans_of<'g>(&'g self, values: &'g Span) -> impl Iterator<Item = Span> + 'g {
         self.members.iter().map(|member| {
             let end = if values.end == Key::MAX { member.end.clone() } else { concat(&member.start, &values.end) };
             Span::new(concat(&member.start, &values.start), end)
@@ -239,7 +239,7 @@ impl Layout {
         let Some((member, group)) = self.member_at(key) else {
             return Position::ungrouped(self.public_prefix(key).into());
         };
-        Position { anchor: group.members[0].start.clone(), value: group.value_of(member, key).into(), key: key.clone() }
+        Position { origin: group.members[0].start.clone(), value: group.value_of(member, key).into(), key: key.clone() }
     }
 
     /// The position after the last key of a span.
@@ -261,16 +261,16 @@ impl Layout {
         for span in spans {
             for (member, group) in self.members.overlapping(span) {
                 grouped.push(member.clone());
-                let anchor = &group.members[0].start;
-                if *anchor > cut.anchor {
+                let origin = &group.members[0].start;
+                if *origin > cut.origin {
                     after.push(member.clone());
-                } else if *anchor == cut.anchor {
+                } else if *origin == cut.origin {
                     let value = Span::prefix(concat(&member.start, &cut.value));
                     after.push(Span::new(cut.key.clone().clamp(value.start, value.end), member.end.clone()));
                 }
             }
         }
-        let ungrouped = SpanSet::from(Span::new(cut.anchor.clone(), Key::MAX)).difference(&SpanSet::from_iter(grouped));
+        let ungrouped = SpanSet::from(Span::new(cut.origin.clone(), Key::MAX)).difference(&SpanSet::from_iter(grouped));
         spans.intersection(&ungrouped.union(&SpanSet::from_iter(after)))
     }
 }

@@ -1,6 +1,6 @@
 //! Finds the keys that regrouping should move: a pure function of the layout and the ranges.
 //!
-//! The bounds of all members' ranges divide a group's values into *intervals*. An interval is misplaced if its slices are in
+//! The bounds of all members' ranges divide a group's values into *intervals*. An interval is misplaced if its spans are in
 //! several ranges, unless it is one value that was split on purpose. A split at a position of the layout never makes an
 //! interval misplaced, so regrouping undoes no split for size or load.
 
@@ -62,7 +62,7 @@ impl Owners {
 
 struct Interval {
     values: Span,
-    /// It is one value, and a range begins within the slice of some member.
+    /// It is one value, and a range begins within the span of some member.
     is_split: bool,
     /// The ranges of its keys in the order of the layout, without immediate repetitions.
     ranges: Vec<RangeId>,
@@ -83,8 +83,8 @@ fn intervals(group: &Group, owners: &Owners) -> Vec<Interval> {
     let interval = |(start, end): (&Key, &Key)| {
         let values = Span::new(start.clone(), end.clone());
         let mut ranges = Vec::new();
-        for slice in group.slices(&values) {
-            ranges.extend(owners.of(&slice).iter().map(|(_, range)| *range));
+        for span in group.spans_of(&values) {
+            ranges.extend(owners.of(&span).iter().map(|(_, range)| *range));
         }
         ranges.dedup();
         Interval { is_split: split.contains(start), values, ranges }
@@ -125,7 +125,7 @@ impl Plan<'_> {
             if !interval.is_split || is_split_on_purpose(intervals, number) {
                 continue;
             }
-            let keys: SpanSet = group.slices(&interval.values).collect();
+            let keys: SpanSet = group.spans_of(&interval.values).collect();
             let mut ranges = interval.ranges.clone();
             ranges.sort_unstable();
             ranges.dedup();
@@ -143,7 +143,7 @@ impl Plan<'_> {
             if interval.is_split || ranges.len() < 2 {
                 continue;
             }
-            let keys: SpanSet = group.slices(&interval.values).collect();
+            let keys: SpanSet = group.spans_of(&interval.values).collect();
             let mut pairs =
                 (1..ranges.len()).flat_map(|second| (0..second).map(move |first| [ranges[first], ranges[second]]));
             let Some(pair) = pairs.find(|pair| pair[0] != pair[1] && self.admits(pair, keys.start())) else { continue };
@@ -151,7 +151,7 @@ impl Plan<'_> {
             let is_shared = |next: &&Interval| !next.is_split && pair.iter().all(|range| next.ranges.contains(range));
             let last = intervals[number..].iter().take_while(is_shared).last().unwrap_or(interval);
             let values = Span::new(interval.values.start.clone(), last.values.end.clone());
-            self.add(&pair, group.slices(&values).collect(), Kind::Values);
+            self.add(&pair, group.spans_of(&values).collect(), Kind::Values);
         }
     }
 
@@ -244,8 +244,8 @@ mod tests {
         }
 
         fn count_of(&self, tenant: i64) -> usize {
-            let slices: SpanSet = [1001, 1003].into_iter().map(|table| Span::prefix(key(table, &[tenant]))).collect();
-            self.0.iter().filter(|range| range.overlaps_set(&slices)).count()
+            let spans: SpanSet = [1001, 1003].into_iter().map(|table| Span::prefix(key(table, &[tenant]))).collect();
+            self.0.iter().filter(|range| range.overlaps_set(&spans)).count()
         }
     }
 
@@ -271,11 +271,11 @@ mod tests {
     }
 
     #[test]
-    fn the_slices_of_a_dropped_table_are_joined_again() {
+    fn the_spans_of_a_dropped_table_are_joined_again() {
         let mut ranges = Ranges::split_at(&[]);
-        let slices = [1002, 1004].map(|table| Span::new(key(table, &[1]), key(table, &[2])));
-        ranges.split_off(&slices.iter().cloned().collect());
+        let spans = [1002, 1004].map(|table| Span::new(key(table, &[1]), key(table, &[2])));
+        ranges.split_off(&spans.iter().cloned().collect());
         ranges.regroup(false);
-        assert_eq!(ranges.0[1].as_slice(), &slices[..1]);
+        assert_eq!(ranges.0[1].as_slice(), &spans[..1]);
     }
 }

@@ -1,4 +1,4 @@
-//! Brings the slices of each colocation group's values into one range, and removes the leftover spans of dropped tables. The
+//! Brings the spans of each colocation group's values into one range, and removes the leftover spans of dropped tables. The
 //! leader of the system range does it for the whole cluster, one move at a time. `misplaced.rs` finds the moves.
 //!
 //! Nothing is planned and no request is sent until the catalog or the keys of a range change, or a postponed move is due.

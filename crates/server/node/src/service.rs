@@ -175,7 +175,7 @@ impl Membership {
                 Ok(ClusterReply::Sessions { answer: self.sql.answer(question).await })
             }
             ClusterRequest::Forward(request) => {
-                self.store.note_forwarded(from, &Key::new(request.anchor.clone()));
+                self.store.note_forwarded(from, &Key::new(request.first_key.clone()));
                 let run = sql::session::proxy_for(&self.sql, &request.statement);
                 Ok(ClusterReply::Forwarded(self.txn.serve_forwarded(&request, run).await))
             }

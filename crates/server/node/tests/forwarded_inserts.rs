@@ -56,7 +56,7 @@ const CASES: &[(&str, &str, bool)] = &[
     ("INSERT INTO sale (buyer, token) VALUES (1, 1)", "23505", false),
     ("INSERT INTO sale (token) VALUES (5), (5)", "23505", false),
     ("INSERT INTO sale (buyer, token) VALUES (1, 5) RETURNING id", "10", true),
-    // So does a row outside the anchor.
+    // So does a row outside the write scope.
     ("SELECT setval('sale_id_seq', 100000, false)", "100000", false),
     ("INSERT INTO sale (buyer, token) VALUES (1, 6) RETURNING id", "100000", false),
     ("INSERT INTO sale (buyer, token) VALUES (1, 7) RETURNING id", "100001", true),
@@ -111,7 +111,7 @@ async fn a_lost_message_neither_repeats_nor_loses_a_row() {
     let id = run(&client, "INSERT INTO random (n) VALUES (1) RETURNING id").await;
     assert_eq!(forwarded(&client).await, before + 3);
 
-    // A row outside the anchor could not be found, so the proxy must not commit it.
+    // A row outside the write scope could not be found, so the proxy must not commit it.
     other.batch_execute("SELECT setval('sale_id_seq', 100000)").await.unwrap();
     assert_eq!(run(&client, "INSERT INTO sale (buyer) VALUES (2)").await, "1 rows");
 

@@ -1,4 +1,4 @@
-//! The commit of a speculative transaction at a proxy, as a [forwarded](crate::forward) one. Its anchor is its first written key.
+//! The commit of a speculative transaction at a proxy, as a [forwarded](crate::forward) one. Its write scope is its first written key.
 
 use std::ops::ControlFlow;
 use std::sync::atomic::Ordering::Relaxed;
@@ -63,8 +63,8 @@ impl Transaction {
         Box::pin(async move {
             let (core, client) = (self.core(), TxnClient::of(self.core().client.clone()));
             let Some(speculation) = core.state.lock().speculation()? else { return Ok(false) };
-            let Some(anchor) = first_key(&speculation).map(|key| [Span::point(key)]) else { return Ok(false) };
-            if !client.shared.router.find_remote_leader(&anchor[0].start).await {
+            let Some(write_scope) = first_key(&speculation).map(|key| [Span::point(key)]) else { return Ok(false) };
+            if !client.shared.router.find_remote_leader(&write_scope[0].start).await {
                 return Ok(false);
             }
             let forwarding = {
@@ -76,11 +76,11 @@ impl Transaction {
                 state.phase = Phase::Committing;
                 Forwarding::new(&client, &observations.id, WINDOW, client.protect_reads(core.id.start()))
             };
-            let reply = forwarding.send(&anchor, to_statement(speculation.encode_to_vec().into())).await;
+            let reply = forwarding.send(&write_scope, to_statement(speculation.encode_to_vec().into())).await;
             let outcome = match reply.outcome {
                 Some(outcome) => Ok(outcome),
                 None if speculation.writes.is_empty() => Ok(Forwarded::Declined),
-                None => forwarding.resolve(&anchor).await,
+                None => forwarding.resolve(&write_scope).await,
             };
             if matches!(outcome, Ok(Forwarded::Unsupported)) {
                 core.state.lock().phase = Phase::Open;
@@ -96,7 +96,7 @@ impl Transaction {
             let state = &mut *core.state.lock();
             (state.observations, state.counters.footprint) = (None, reply.footprint);
             client.shared.metrics.validations.inc();
-            core.fast_paths.count(FastPath::ValidatedCommit);
+            core.fast_paths.count(FastPath::Speculation);
             Ok(true)
         })
     }

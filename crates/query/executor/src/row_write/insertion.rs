@@ -53,7 +53,7 @@ enum Keys {
 
 /// Where the rows of one execution are going to be stored.
 #[derive(Default)]
-pub struct Anchor {
+pub struct WriteScope {
     /// At least one. They are disjoint, and in the order of the rows.
     pub spans: Vec<Span>,
     /// The random numbers from which the statement must make the UUIDs of its keys.
@@ -115,7 +115,7 @@ impl Insertion {
         self.serials.iter().map(|serial| serial.sequence)
     }
 
-    /// True if the anchor is a guess, because other sessions may have advanced the sequence of the key beyond it.
+    /// True if the write scope is a guess, because other sessions may have advanced the sequence of the key beyond it.
     pub fn has_serial_key(&self) -> bool {
         matches!(self.keys, Keys::Columns { serial: Some(_), .. })
     }
@@ -127,15 +127,19 @@ impl Insertion {
 
     /// `None` if the keys cannot be foreseen. `last_value` gives the session's `currval` of a sequence, and its increment.
     /// For a table without a key the result only locates its tail: see [`Insertion::row_ids`].
-    pub fn anchor(&self, eval: &EvalContext<'_>, last_value: impl FnOnce(Oid) -> Option<(i64, i64)>) -> Option<Anchor> {
+    pub fn write_scope(
+        &self,
+        eval: &EvalContext<'_>,
+        last_value: impl FnOnce(Oid) -> Option<(i64, i64)>,
+    ) -> Option<WriteScope> {
         let Keys::Columns { leading, serial } = &self.keys else {
-            return Some(Anchor { spans: vec![self.row_ids(Slices::TAIL..=Slices::TAIL)?], random: Vec::new() });
+            return Some(WriteScope { spans: vec![self.row_ids(Slices::TAIL..=Slices::TAIL)?], random: Vec::new() });
         };
         let window = match serial {
             Some(serial) => Some(last_value(serial.sequence).map(|(last, increment)| serial.window(last, increment))?),
             None => None,
         };
-        let mut anchor = Anchor::default();
+        let mut write_scope = WriteScope::default();
         for parts in leading {
             let mut values = Vec::with_capacity(parts.len());
             for part in parts {
@@ -143,7 +147,7 @@ impl Insertion {
                 // The function only sets the version bits of two random numbers, so a UUID's own halves reproduce it.
                 if let (true, Datum::Uuid(bytes)) = (is_random_uuid(part), &value) {
                     let bits = u128::from_be_bytes(*bytes);
-                    anchor.random.extend([(bits >> 64) as u64, bits as u64]);
+                    write_scope.random.extend([(bits >> 64) as u64, bits as u64]);
                 }
                 values.push(value);
             }
@@ -151,11 +155,11 @@ impl Insertion {
                 Some(bounds) => self.span_between(&values, bounds)?,
                 None => Span::point(self.format.primary().point(&values).ok()??),
             };
-            if !anchor.spans.contains(&span) {
-                anchor.spans.push(span);
+            if !write_scope.spans.contains(&span) {
+                write_scope.spans.push(span);
             }
         }
-        Some(anchor)
+        Some(write_scope)
     }
 
     /// The rows of the transactions that begin at these timestamps. `None` if the table has a key.

@@ -59,7 +59,7 @@ impl Binder<'_> {
 
     /// Whether `expr` refers to a FROM item that has `columns`.
     pub(super) fn reads_any(&self, expr: &Expr, columns: &ColumnSet) -> bool {
-        any_column(expr, &mut |id| columns.contains(self.late.anchor_of(id)))
+        any_column(expr, &mut |id| columns.contains(self.late.sibling_of(id)))
     }
 
     /// Only tables of different schemas, both without an alias, may share a name.
@@ -271,7 +271,7 @@ impl Binder<'_> {
         let witness = key.and_then(|key| table.row_columns().position(|column| column.id == key.column));
         // IS NULL of a row value tests its fields.
         let witness = witness.map(|position| &columns[position]).filter(|column| !column.ty.is_row());
-        let (witness, scan) = (witness.map(|column| column.id), scan_anchor(table, rows));
+        let (witness, scan) = (witness.map(|column| column.id), scan_sibling(table, rows));
         let name = alias.map_or(&name.name, |alias| &alias.name);
         Ok(Relation { schema, table: Some(table.oid), witness, scan, ..Relation::derived(name.as_str(), columns) })
     }
@@ -383,7 +383,7 @@ pub(super) fn columns_of(plan: &Plan) -> Vec<Column> {
 }
 
 /// The [`Relation::scan`] of rows that begin with a row of `table`. Rows that are about to be written have none.
-pub(super) fn scan_anchor(table: &TableDescriptor, rows: &Plan) -> Option<usize> {
+pub(super) fn scan_sibling(table: &TableDescriptor, rows: &Plan) -> Option<usize> {
     let is_stored = table.has_system_columns() && !matches!(rows.node, Node::WorkingTable { .. });
     rows.outputs().first().map(|column| column.id).filter(|_| is_stored)
 }

@@ -1,7 +1,7 @@
 //! Columns that a plan gets only if the statement refers to them: system columns, and the witnesses of outer joins.
 //!
 //! Such a reference is bound after the plan of its FROM item has been built. It gets an id like any other column, and
-//! [`LateColumns::supply`] then adds the column to that plan. The place is found by following an *anchor*, which is an
+//! [`LateColumns::supply`] then adds the column to that plan. The place is found by following a *sibling*, which is an
 //! ordinary column of the same item, down the plan.
 //!
 //! `xmin` is a 32-bit hash of the id of the row's writer, which RETURNING knows before the commit. Ranges send it only
@@ -21,7 +21,7 @@ use crate::plan::{Node, Plan, Scan, deeper};
 pub(super) struct LateColumns {
     /// By id.
     offered: BTreeMap<usize, LateColumn>,
-    /// The ids of system columns, by anchor and attribute number.
+    /// The ids of system columns, by sibling and attribute number.
     system: BTreeMap<(usize, i16), usize>,
     /// The ids that are referred to, and that no plan has yet.
     missing: Vec<usize>,
@@ -30,37 +30,37 @@ pub(super) struct LateColumns {
 }
 
 struct LateColumn {
-    anchor: usize,
+    sibling: usize,
     source: Source,
     is_used: bool,
 }
 
 #[derive(Clone, Copy)]
 enum Source {
-    /// A system column of the scan that defines the anchor.
+    /// A system column of the scan that defines the sibling.
     System(SystemColumn),
-    /// A constant, computed where the anchor has passed through this many joins.
+    /// A constant, computed where the sibling has passed through this many joins.
     Witness { joins: usize },
 }
 
 impl LateColumns {
-    /// The id of a system column of the scan that defines `anchor`.
-    pub fn offer_system(&mut self, anchor: usize, column: SystemColumn, ids: &ColumnIds) -> usize {
-        let id = *self.system.entry((anchor, column.attnum())).or_insert_with(|| ids.allocate());
-        self.offered.entry(id).or_insert(LateColumn { anchor, source: Source::System(column), is_used: false });
+    /// The id of a system column of the scan that defines `sibling`.
+    pub fn offer_system(&mut self, sibling: usize, column: SystemColumn, ids: &ColumnIds) -> usize {
+        let id = *self.system.entry((sibling, column.attnum())).or_insert_with(|| ids.allocate());
+        self.offered.entry(id).or_insert(LateColumn { sibling, source: Source::System(column), is_used: false });
         id
     }
 
-    pub fn system_id(&self, anchor: usize, column: SystemColumn) -> Option<usize> {
-        self.system.get(&(anchor, column.attnum())).copied()
+    pub fn system_id(&self, sibling: usize, column: SystemColumn) -> Option<usize> {
+        self.system.get(&(sibling, column.attnum())).copied()
     }
 
-    /// The id of a column that is true in each row of `rows`. A plan without an anchor gets it at once.
+    /// The id of a column that is true in each row of `rows`. A plan without a sibling gets it at once.
     pub fn offer_witness(&mut self, rows: &mut Plan, ids: &ColumnIds) -> usize {
-        let (id, anchor) = (ids.allocate(), rows.row_ids().first().copied());
-        match anchor.and_then(|anchor| Some((anchor, joins_passed(rows, anchor)?))) {
-            Some((anchor, joins)) => {
-                self.offered.insert(id, LateColumn { anchor, source: Source::Witness { joins }, is_used: false });
+        let (id, sibling) = (ids.allocate(), rows.row_ids().first().copied());
+        match sibling.and_then(|sibling| Some((sibling, joins_passed(rows, sibling)?))) {
+            Some((sibling, joins)) => {
+                self.offered.insert(id, LateColumn { sibling, source: Source::Witness { joins }, is_used: false });
             }
             None => add_witness(rows, id),
         }
@@ -81,8 +81,8 @@ impl LateColumns {
     }
 
     /// A column of the same FROM item that its plan has already.
-    pub fn anchor_of(&self, id: usize) -> usize {
-        self.offered.get(&id).map_or(id, |column| column.anchor)
+    pub fn sibling_of(&self, id: usize) -> usize {
+        self.offered.get(&id).map_or(id, |column| column.sibling)
     }
 
     /// Adds the missing columns of the FROM items in `plan` to its output.
@@ -90,7 +90,7 @@ impl LateColumns {
         let offered = &self.offered;
         self.missing.retain(|id| {
             let column = &offered[id];
-            let Some(joins) = joins_passed(plan, column.anchor) else { return true };
+            let Some(joins) = joins_passed(plan, column.sibling) else { return true };
             column.add_to(plan, *id, joins);
             false
         });
@@ -98,7 +98,7 @@ impl LateColumns {
 }
 
 impl LateColumn {
-    /// The anchor passes through `passed` joins in `plan`.
+    /// The sibling passes through `passed` joins in `plan`.
     fn add_to(&self, plan: &mut Plan, id: usize, passed: usize) {
         match (self.source, &mut plan.node) {
             (Source::Witness { joins }, _) if joins == passed => add_witness(plan, id),
@@ -112,7 +112,7 @@ impl LateColumn {
             }
             (_, node) => {
                 let below = passed - usize::from(is_join(node));
-                let input = input_with(node, self.anchor).expect("the anchor leads to the source of the column");
+                let input = input_with(node, self.sibling).expect("the sibling leads to the source of the column");
                 deeper(|| self.add_to(input, id, below));
                 plan.pass_on(id);
             }

@@ -197,10 +197,10 @@ impl Binder<'_> {
     fn offer_system_column(&mut self, column: SystemColumn) {
         let catalog = self.catalog();
         for relation in self.scopes.levels.iter_mut().flat_map(|level| &mut level.scope.relations) {
-            let Some((anchor, table)) = relation.scan.zip(relation.table.and_then(|oid| catalog.table(oid))) else {
+            let Some((sibling, table)) = relation.scan.zip(relation.table.and_then(|oid| catalog.table(oid))) else {
                 continue;
             };
-            let id = self.late.offer_system(anchor, column, &self.ids);
+            let id = self.late.offer_system(sibling, column, &self.ids);
             if relation.columns.iter().all(|known| known.id != id) {
                 let mention = relation.columns.first().and_then(|first| first.mention);
                 relation.columns.push(Column {

@@ -15,7 +15,7 @@ use bytes::Bytes;
 use catalog::Catalog;
 use catalog_store::sequence::value_key;
 use env::{FastPath, TaskPriority};
-use executor::{Anchor, Insertion, RowWrite};
+use executor::{Insertion, RowWrite, WriteScope};
 use gateway::carried::{CarriedValues, sequence_descriptor};
 use gateway::proxies::image_of;
 use keyspace::{Key, NodeId, Span};
@@ -35,7 +35,7 @@ const STATEMENT_BYTES_MAX: usize = 32 << 10;
 /// A statement as it is planned under the session's last catalog, which may be outdated.
 pub struct Expected {
     planned: Arc<Planned>,
-    anchor: Anchor,
+    write_scope: WriteScope,
     catalog: Arc<Catalog>,
 }
 
@@ -54,18 +54,18 @@ impl Expected {
         let invocation = request.plan(cx, &catalog).ok().filter(|it| it.planned.current_of.is_empty())?;
         let planned = invocation.planned;
         let write = planned.row_write.as_ref().filter(|_| planned.denial.is_none())?;
-        let anchor = anchor_of(cx, write, &invocation.slots, &catalog)?;
-        let proxy = cx.server().config.txn.proxy_of(&anchor.spans)?;
+        let write_scope = write_scope_of(cx, write, &invocation.slots, &catalog)?;
+        let proxy = cx.server().config.txn.proxy_of(&write_scope.spans)?;
         let applies = write.insertion().is_none_or(|insertion| saves_requests(cx, insertion, proxy, &catalog))
             && request.check_result_type(&planned).is_ok()
             && !locks::may_be_contested(cx, &planned)
             && !has_own_slice(cx, write);
-        applies.then_some(Expected { planned, anchor, catalog })
+        applies.then_some(Expected { planned, write_scope, catalog })
     }
 
     /// The row whose lock is the statement's first request.
     pub fn into_first_lock(mut self) -> Option<Key> {
-        self.anchor.spans.pop().filter(|_| self.write().locks_row_first()).map(|row| row.start)
+        self.write_scope.spans.pop().filter(|_| self.write().locks_row_first()).map(|row| row.start)
     }
 
     /// True unless the statement is known to need more than a proxy provides.
@@ -79,14 +79,14 @@ impl Expected {
         let unused = cx.session.transaction().prefetched.take().and_then(|prefetched| prefetched.timestamp);
         let forwarding = cx.guard(cx.server().config.txn.prepare_forwarding(unused)).await?;
         if let Some(row_ids) = self.write().insertion().and_then(|it| it.row_ids(forwarding.lifetime())) {
-            self.anchor.spans = vec![row_ids];
+            self.write_scope.spans = vec![row_ids];
         }
         cx.state().cancel.check()?;
         // Like a commit, the request cannot be cancelled.
-        let reply = forwarding.send(&self.anchor.spans, statement).await;
+        let reply = forwarding.send(&self.write_scope.spans, statement).await;
         let outcome = match reply.outcome {
             Some(outcome) => outcome,
-            None => cx.guard(forwarding.resolve(&self.anchor.spans)).await.map_err(as_unknown)?,
+            None => cx.guard(forwarding.resolve(&self.write_scope.spans)).await.map_err(as_unknown)?,
         };
         let written = match outcome {
             Forwarded::Written(written) => written,
@@ -113,7 +113,7 @@ impl Expected {
     }
 
     fn write(&self) -> &RowWrite {
-        self.planned.row_write.as_ref().expect("the anchor was made from it")
+        self.planned.row_write.as_ref().expect("the write scope was made from it")
     }
 
     /// Keeps sequence values for the case that the statement runs here.
@@ -136,7 +136,7 @@ impl Expected {
         if lent.sequences.iter().any(|sequence| !sequence.values.is_empty()) {
             self.carry(cx, lent.clone());
         }
-        has_all.then(|| GeneratedValues { random: self.anchor.random.clone(), ..lent })
+        has_all.then(|| GeneratedValues { random: self.write_scope.random.clone(), ..lent })
     }
 
     /// `None` if the statement cannot be forwarded.
@@ -161,21 +161,21 @@ impl Expected {
             },
             ..ForwardedStatement::default()
         };
-        let anchor_bytes: usize = self.anchor.spans.iter().map(|span| span.start.len()).sum();
-        (statement.encoded_len() + anchor_bytes <= STATEMENT_BYTES_MAX).then(|| statement.encode_to_vec().into())
+        let write_scope_bytes: usize = self.write_scope.spans.iter().map(|span| span.start.len()).sum();
+        (statement.encoded_len() + write_scope_bytes <= STATEMENT_BYTES_MAX).then(|| statement.encode_to_vec().into())
     }
 }
 
 /// `None` if the keys that the statement writes cannot be foreseen.
-fn anchor_of(cx: &StatementContext, write: &RowWrite, slots: &[Datum], catalog: &Catalog) -> Option<Anchor> {
+fn write_scope_of(cx: &StatementContext, write: &RowWrite, slots: &[Datum], catalog: &Catalog) -> Option<WriteScope> {
     let Some(insertion) = write.insertion() else {
-        return Some(Anchor { spans: vec![Span::point(write.key(slots).ok()??)], random: Vec::new() });
+        return Some(WriteScope { spans: vec![Span::point(write.key(slots).ok()??)], random: Vec::new() });
     };
     let last_value = |oid: Oid| {
         Some((cx.state().sequences(|sequences| sequences.currval(oid))?, sequence_descriptor(catalog, oid)?.increment))
     };
     let scope = cx.eval_scope();
-    insertion.anchor(&scope.eval().with_params(slots), last_value)
+    insertion.write_scope(&scope.eval().with_params(slots), last_value)
 }
 
 /// The forwarded statement takes the place of the commit, so it pays off only if the proxy is closer to the other requests.
@@ -185,7 +185,7 @@ fn saves_requests(cx: &StatementContext, insertion: &Insertion, proxy: NodeId, c
     insertion.locking_reads() + cx.server().config.txn.requests_saved(proxy, allocations) > 0
 }
 
-/// True if the rows go to a slice that this gateway has taken for itself, and not to the anchor.
+/// True if the rows go to a slice that this gateway has taken for itself, and not to the write scope.
 fn has_own_slice(cx: &StatementContext, write: &RowWrite) -> bool {
     let slices = write.insertion().and_then(Insertion::slices);
     slices.is_some_and(|slices| cx.server().config.txn.slice_for_lone_insert(slices).is_some())

@@ -1,6 +1,6 @@
 //! Runs a statement that another node has [forwarded](super::forward), on the ordinary path but in a proxy session.
 //!
-//! It commits only if the gateway can derive the statement's whole result from the anchor: the changed rows are exactly those
+//! It commits only if the gateway can derive the statement's whole result from the write scope: the changed rows are exactly those
 //! written there, their stored values hold the RETURNING list and `currval`, and nothing else has happened to the session.
 //!
 //! A proxy also validates and commits [speculative](super::speculation) transactions, whose results the gateway already has.
@@ -57,7 +57,7 @@ async fn run_and_commit(
     mut ticket: ProxyTicket,
     mut statement: ForwardedStatement,
 ) -> Option<Forwarded> {
-    let anchor = std::mem::take(&mut ticket.anchor);
+    let write_scope = std::mem::take(&mut ticket.write_scope);
     session.state.begin_message();
     let mut cx = StatementContext::top_level(session, Placement { is_alone: true, commits: true, in_message: false });
     let limit = cx.env().now() + TIME_MAX;
@@ -70,7 +70,7 @@ async fn run_and_commit(
             transaction::ensure_block(session);
             session.block(|block| block.began_at = statement.started_at);
             session.transaction().beginning = Some(Beginning::Forwarded(ticket));
-            execute(&cx, &anchor, &statement).await
+            execute(&cx, &write_scope, &statement).await
         }
     };
     let needs_client = session.state.misses_client() || !session.state.take_notices().is_empty();
@@ -129,7 +129,7 @@ async fn validate(
 }
 
 /// Does all but the commit. `None` after any error, which the gateway will meet again.
-async fn execute(cx: &StatementContext, anchor: &[Span], statement: &ForwardedStatement) -> Option<Forwarded> {
+async fn execute(cx: &StatementContext, write_scope: &[Span], statement: &ForwardedStatement) -> Option<Forwarded> {
     let (cache, text) = (&cx.server().statements, &statement.text[..]);
     let declared: Vec<Oid> = statement.parameter_types.iter().copied().map(Oid).collect();
     let mut params = Vec::new();
@@ -149,15 +149,15 @@ async fn execute(cx: &StatementContext, anchor: &[Span], statement: &ForwardedSt
     let is_same_catalog = cx.catalog().version() == Some(Timestamp(statement.catalog));
     commit::check_deferred(cx, true).await.ok().filter(|()| is_same_catalog)?;
 
-    outcome_of(cx, anchor, &execution, &rows)
+    outcome_of(cx, write_scope, &execution, &rows)
 }
 
 /// What the gateway is told of a statement that has run and has returned `rows`, if it then commits.
-fn outcome_of(cx: &StatementContext, anchor: &[Span], execution: &Execution, rows: &[Row]) -> Option<Forwarded> {
+fn outcome_of(cx: &StatementContext, write_scope: &[Span], execution: &Execution, rows: &[Row]) -> Option<Forwarded> {
     let write = execution.planned()?.row_write.as_ref()?;
-    let written = cx.session.open()?.txn.writes().writes_in(anchor).ok()?;
+    let written = cx.session.open()?.txn.writes().writes_in(write_scope).ok()?;
     let Some(mut written) = written.filter(|written| written.len() as u64 == execution.row_count()) else {
-        if env::sabotage("commit_outside_the_anchor") {
+        if env::sabotage("commit_outside_the_write_scope") {
             return Some(Forwarded::Written(Vec::new()));
         }
         let may_fit_next_time = write.insertion().is_some_and(Insertion::has_serial_key);

@@ -65,7 +65,7 @@ fn choose(cx: &StatementContext, request: Request<'_>, has_declined: bool) -> Pa
         return Path::UndatedRead;
     }
     let is_write = forward::may_apply(cx, request);
-    let is_far = cx.server().config.txn.is_far() && is_enabled(FastPath::ValidatedCommit);
+    let is_far = cx.server().config.txn.is_far() && is_enabled(FastPath::Speculation);
     if !is_write && !is_far && !is_global {
         return Path::InSession(None);
     }

@@ -23,7 +23,7 @@ pub(super) async fn validate(cx: &StatementContext) -> SqlResult<bool> {
     let has_ended = !cx.session.block_is(needs_this_node)
         && (open.txn.finish_if_current(are_current)
             // Like a commit, the request cannot be cancelled.
-            || paths.is_enabled(FastPath::ValidatedCommit)
+            || paths.is_enabled(FastPath::Speculation)
                 && open.txn.commit_at_proxy(|speculation| encode(cx, &open, speculation)).await?);
     if !has_ended {
         cx.guard(open.txn.stop_speculating()).await?;

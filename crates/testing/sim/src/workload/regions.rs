@@ -1,4 +1,4 @@
-//! Forwarded writes, validated commits and reads of bounded staleness, while the primary region changes and tables become global.
+//! Forwarded writes, speculation and reads of bounded staleness, while the primary region changes and tables become global.
 //!
 //! Each write appends a token to a row. No read sees a token twice, or one whose statement has failed. It sees all that were
 //! acknowledged before it began, or for a stale read before its bound. The same sessions write [events](super::events).

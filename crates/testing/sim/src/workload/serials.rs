@@ -35,7 +35,7 @@ const SCHEMA: &str = "
         code uuid UNIQUE DEFAULT gen_random_uuid()
     )";
 
-/// Moves the sequence beyond the anchors of all other sessions.
+/// Moves the sequence beyond the write scopes of all other sessions.
 const SKIP_IDS: &str = "SELECT nextval('tickets_id_seq') FROM generate_series(1, 9000)";
 
 /// Cheap to clone.
@@ -72,7 +72,7 @@ impl Serials {
             let last_id = self.insert(&mut client, &mut random).await?;
             match (random.below(100), last_id) {
                 (0, _) => client.run(SKIP_IDS).await?,
-                // The split falls into the next anchor.
+                // The split falls into the next write scope.
                 (1, Some(id)) => client.run(&format!("ALTER TABLE tickets SPLIT AT VALUES ({})", id + 3)).await?,
                 (2..5, _) => self.audit(&mut client).await?,
                 _ => self.world.sleep(Duration::from_millis(random.between(0, 200))).await,

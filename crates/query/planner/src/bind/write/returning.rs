@@ -20,7 +20,7 @@ use super::target::Target;
 use super::versions::Added;
 use super::view::redirect;
 use crate::bind::columns::Positions;
-use crate::bind::from::scan_anchor;
+use crate::bind::from::scan_sibling;
 use crate::bind::scope::{Clause, Scope};
 use crate::bind::stage::{Applied, apply_subqueries, substitute};
 use crate::bind::{Binder, cte};
@@ -123,7 +123,7 @@ impl Binder<'_> {
         let width = rows.ids.len();
         let own = if target.views.is_empty() { rows.row_exprs() } else { Vec::new() };
         let mut scope = self.target_scope(target, insert.alias.as_ref(), &own);
-        scope.relations[0].scan = scan_anchor(target.relation(), &rows);
+        scope.relations[0].scan = scan_sibling(target.relation(), &rows);
         let mut returning = self.returning(&insert.returning, target, scope, &mut rows, 0)?;
         let position = |column| Some((self.system_position(&rows, column)?, column));
         let read: BTreeMap<usize, SystemColumn> = SystemColumn::ALL.into_iter().filter_map(position).collect();

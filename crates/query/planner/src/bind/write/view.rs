@@ -6,7 +6,7 @@ use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, Distinctness, QueryBody, TableRef};
 
 use super::target::{Target, verb};
-use crate::bind::from::scan_anchor;
+use crate::bind::from::scan_sibling;
 use crate::bind::pending::Pending;
 use crate::bind::scope::{Clause, Column, Scope};
 use crate::bind::stage::{Applied, apply_subqueries};
@@ -139,7 +139,7 @@ impl Binder<'_> {
         mut plan: Plan,
         is_filtered: &dyn Fn(&Table) -> bool,
     ) -> SqlResult<(Plan, Vec<Expr>)> {
-        let (mut columns, mut scan) = (plan.row_exprs(), scan_anchor(&target.table, &plan));
+        let (mut columns, mut scan) = (plan.row_exprs(), scan_sibling(&target.table, &plan));
         for (depth, UpdatableView { view, .. }) in target.views.iter().enumerate().skip(first).rev() {
             (plan, columns) = self.in_view(view, |binder, query| {
                 let select = updatable_select(query);

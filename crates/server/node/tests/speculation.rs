@@ -350,7 +350,7 @@ async fn a_validation_respects_the_locks_of_the_primary_region() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lost_response_is_settled_at_the_anchor() {
+async fn a_lost_response_is_settled_at_the_write_scope() {
     let (cluster, near, far) = start().await;
     far.batch_execute("SET cairn.execution = 'optimistic'").await.unwrap();
     for (loses_response, outcome, count) in [(true, "0 rows", "999"), (false, "40001", "999")] {
