@@ -3,10 +3,13 @@
 //!
 //! * [`Member`]: one crate, with its layer and its dependencies.
 //! * [`Imports`]: which file of a crate names items of which other file, and the [`Cycle`]s among them.
+//! * [`method_counts`]: how large the types of a crate are.
 
 mod imports;
+mod methods;
 mod modules;
 mod workspace;
 
 pub use imports::{Cycle, Imports};
+pub use methods::method_counts;
 pub use workspace::{Member, members, rust_files, workspace_root};

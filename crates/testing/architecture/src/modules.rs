@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use proc_macro2::{TokenStream, TokenTree};
 use syn::visit::{self, Visit};
-use syn::{Attribute, Item, UseTree, Visibility};
+use syn::{Attribute, ImplItem, Item, ItemImpl, Type, UseTree, Visibility};
 
 /// The segments of a path, such as `["crate", "plan", "Node"]`.
 pub type Segments = Vec<String>;
@@ -21,6 +21,8 @@ pub struct Module {
     pub file: PathBuf,
     /// The paths that the module's code names. A re-export is not among them.
     pub named: BTreeSet<Segments>,
+    /// The type of each inherent `impl` block, and the count of its methods.
+    pub impls: Vec<(Segments, usize)>,
     parent: Option<usize>,
     children: BTreeMap<String, usize>,
     defined: BTreeSet<String>,
@@ -65,6 +67,7 @@ impl Modules {
             }
             let (Item::Mod(child), Some(name)) = (item, &name) else {
                 self.0[id].defined.extend(name);
+                self.0[id].impls.extend(inherent_methods(item));
                 self.0[id].visit_item(item);
                 continue;
             };
@@ -206,6 +209,15 @@ fn header(item: &Item) -> (&[Attribute], Option<String>) {
         _ => return (&[], None),
     };
     (attributes, name.map(|name| name.to_string().trim_start_matches("r#").to_owned()))
+}
+
+/// The type and the count of its functions, if `item` is an inherent `impl` block.
+fn inherent_methods(item: &Item) -> Option<(Segments, usize)> {
+    let Item::Impl(block @ ItemImpl { trait_: None, .. }) = item else { return None };
+    let Type::Path(ty) = &*block.self_ty else { return None };
+    let is_method = |item: &&ImplItem| matches!(item, ImplItem::Fn(method) if !method.attrs.iter().any(is_cfg_test));
+    let path = ty.path.segments.iter().map(|segment| segment.ident.to_string()).collect();
+    Some((path, block.items.iter().filter(is_method).count()))
 }
 
 fn is_cfg_test(attribute: &Attribute) -> bool {

@@ -19,6 +19,11 @@ impl Member {
         table.into_iter().flat_map(Table::keys).map(String::as_str).collect()
     }
 
+    /// The root files of its library and its main binary, as far as it has them.
+    pub fn roots(&self) -> impl Iterator<Item = PathBuf> {
+        ["src/lib.rs", "src/main.rs"].map(|name| self.folder.join(name)).into_iter().filter(|root| root.exists())
+    }
+
     /// Whether the dependency is compiled only with a feature.
     pub fn is_optional(&self, dependency: &str) -> bool {
         self.manifest["dependencies"][dependency].get("optional").and_then(|value| value.as_bool()) == Some(true)

@@ -4,3 +4,4 @@ mod crates;
 mod files;
 mod imports;
 mod manual;
+mod ratchet;

@@ -36,7 +36,7 @@ fn folders_have_no_import_cycles_and_files_only_small_ones() {
         let is_binder = |file: &Path| member.name == "planner" && file.starts_with("bind");
         let is_allowed =
             |cycle: &Cycle| cycle.files.len() <= CYCLE_FILES_MAX || cycle.files.iter().all(|file| is_binder(file));
-        for root in ["lib.rs", "main.rs"].map(|name| source.join(name)).into_iter().filter(|root| root.exists()) {
+        for root in member.roots() {
             let imports = Imports::read(&root);
             let of_files = imports.cycles().into_iter().filter(|cycle| !is_allowed(cycle));
             for cycle in of_files.chain(imports.between_folders(&source).cycles()) {

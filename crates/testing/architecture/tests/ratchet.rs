@@ -7,10 +7,16 @@ use std::cmp::Reverse;
 use architecture::{members, method_counts};
 use env::FastPath;
 
-const FAST_PATHS: usize = 40;
+const FAST_PATHS: usize = 56;
 
 /// The five types with the most methods, in descending order.
-const LARGEST_TYPES: [(&str, usize); 5] = [("a", 1), ("b", 1), ("c", 1), ("d", 1), ("e", 1)];
+const LARGEST_TYPES: [(&str, usize); 5] = [
+    ("planner::Binder", 575),
+    ("syntax::Parser", 441),
+    ("catalog::Catalog", 276),
+    ("sqlfuzz::Generator", 124),
+    ("catalog::QueryWriter", 117),
+];
 
 #[test]
 fn fast_paths_only_get_fewer() {
@@ -43,10 +49,7 @@ fn methods_count_in_every_file_but_not_for_traits_or_tests() {
     let folder = tempfile::tempdir().unwrap();
     let write = |name: &str, text: &str| std::fs::write(folder.path().join(name), text).unwrap();
     write("lib.rs", "mod a; mod b; pub struct T; impl T { fn one() {} #[cfg(test)] fn for_tests() {} }");
-    write(
-        "a.rs",
-        "use crate::T; impl T { const N: u8 = 0; fn two(&self) {} } impl Drop for T { fn drop(&mut self) {} }",
-    );
+    write("a.rs", "use crate::T; impl T { const N: u8 = 0; fn two(&self) {} } impl Drop for T { fn drop(&mut self) {} }");
     write("b.rs", "struct T<X>(X); impl<X> T<X> { fn other() {} } impl crate::T { fn three() {} }");
     assert_eq!(method_counts(&folder.path().join("lib.rs")), [("T".to_owned(), 3), ("T".to_owned(), 1)]);
 }
