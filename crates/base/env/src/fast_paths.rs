@@ -52,7 +52,7 @@ fast_paths! {
     Fragment: "fragment", 500;
     // Estimated rows.
     ParallelScan: "parallel scan", 32_000;
-    // Estimated rows of the largest scan. Fewer are joined or grouped in the time that preparing the stages takes.
+    // Estimated rows of the largest scan. Fewer are joined or grouped in the time that preparing a pipeline takes.
     Pipeline: "pipeline", 2000;
     // Estimated rows. Fewer are read in the time that the requests to the other nodes take.
     ReplicaScan: "replica scan", 100_000;

@@ -361,12 +361,12 @@ pub struct KeyPart {
     pub is_replaced: bool,
 }
 
-/// The driver divides a restore into stages, which run one after another.
+/// The driver divides a restore into phases, which run one after another.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Message)]
 pub struct Position {
     #[prost(uint64, tag = "1")]
-    pub stage: u64,
-    /// The number of the stage's first files that are loaded.
+    pub phase: u64,
+    /// The number of the phase's first files that are loaded.
     #[prost(uint64, tag = "2")]
     pub files: u64,
 }
@@ -377,7 +377,7 @@ pub struct Load {
     pub block: Bytes,
     #[prost(fixed64, tag = "2")]
     pub at: u64,
-    /// With the relocations that concern the block, and its stage.
+    /// With the relocations that concern the block, and its phase.
     #[prost(message, required, tag = "3")]
     pub plan: RestorePlan,
     /// The versions up to this timestamp are skipped.
@@ -386,7 +386,7 @@ pub struct Load {
     /// If there are any, only the rows of their sources are loaded, as rows of their storages. Sorted by source.
     #[prost(message, repeated, tag = "5")]
     pub deltas: Vec<Delta>,
-    /// The storages were empty before this stage, as they are before stage 0.
+    /// The storages were empty before this phase, as they are before phase 0.
     #[prost(bool, tag = "6")]
     pub is_first: bool,
 }
@@ -395,7 +395,7 @@ pub struct Load {
 #[derive(Clone, PartialEq, Message)]
 pub struct LinkStorages {
     #[prost(uint64, tag = "1")]
-    pub stage: u64,
+    pub phase: u64,
     /// With the new storage ids.
     #[prost(message, repeated, tag = "2")]
     pub deltas: Vec<Delta>,

@@ -1,6 +1,6 @@
 //! The first rows of a new cluster: the role `root`, and four databases, each with a schema `public`.
 //!
-//! With [`LikePostgres`], the same transaction writes PostgreSQL's defaults, and a row for the stage of the [`Setup`].
+//! With [`LikePostgres`], the same transaction writes PostgreSQL's defaults, and a row for the phase of the [`Setup`].
 
 use std::sync::Arc;
 
@@ -65,7 +65,7 @@ impl LikePostgres {
 /// How far the first scripts of a cluster have run. The numbers are stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Setup {
-    /// The cluster was created without [`LikePostgres`], and has no row for its stage.
+    /// The cluster was created without [`LikePostgres`], and has no row for its phase.
     Plain = 0,
     /// No script has begun.
     Due = 1,

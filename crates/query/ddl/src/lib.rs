@@ -15,7 +15,7 @@
 //!
 //! The modules form three layers:
 //!
-//! * `editor` stages the changes and looks up names, and `options` checks clauses.
+//! * `editor` collects the changes and looks up names, and `options` checks clauses.
 //! * `relation` edits the parts of a relation's descriptor, and `removal` drops objects with their dependents.
 //! * The others implement statements. The traits of [`services`] lead them to the session that runs them.
 

@@ -73,7 +73,7 @@ struct Inner {
     traffic: Arc<Traffic>,
     timeline: Arc<Collector>,
     checks: Checks,
-    stage: Mutex<Stage>,
+    lifecycle: Mutex<Lifecycle>,
     ready: watch::Sender<bool>,
     stopping: watch::Sender<bool>,
     failure: watch::Receiver<Option<storage::Error>>,
@@ -81,7 +81,7 @@ struct Inner {
 
 /// The lifecycle state of the node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Stage {
+enum Lifecycle {
     /// The node is not ready yet, for this reason.
     Starting(String),
     Ready,
@@ -136,11 +136,11 @@ impl Node {
         if let Some(why) = self.0.contact.refusal() {
             return Err(why);
         }
-        match &*self.0.stage.lock() {
-            Stage::Ready if self.0.sql.gate.is_refusing() => Err("the node is being drained".into()),
-            Stage::Ready => Ok(()),
-            Stage::Starting(why) => Err(why.clone()),
-            Stage::Stopping => Err("the node is stopping".into()),
+        match &*self.0.lifecycle.lock() {
+            Lifecycle::Ready if self.0.sql.gate.is_refusing() => Err("the node is being drained".into()),
+            Lifecycle::Ready => Ok(()),
+            Lifecycle::Starting(why) => Err(why.clone()),
+            Lifecycle::Stopping => Err("the node is stopping".into()),
         }
     }
 
@@ -196,7 +196,7 @@ impl Node {
 
     /// Transfers leadership, makes everything durable, and stops. The caller has stopped accepting clients.
     pub async fn stop(&self) {
-        *self.0.stage.lock() = Stage::Stopping;
+        *self.0.lifecycle.lock() = Lifecycle::Stopping;
         self.0.ready.send_replace(false);
         if let Some(jobs) = self.0.sql.jobs() {
             let _or_their_leases_expire = self.0.env.timeout(HAND_OVER / 3, Box::pin(jobs.hand_over(self.id()))).await;
@@ -236,8 +236,8 @@ impl Node {
                 log_from = self.0.env.now() + NOT_READY_LOG_INTERVAL;
             }
             let next = match attempt {
-                Ok(()) => Stage::Ready,
-                Err(why) => Stage::Starting(format!("the node waits for a quorum: {why}")),
+                Ok(()) => Lifecycle::Ready,
+                Err(why) => Lifecycle::Starting(format!("the node waits for a quorum: {why}")),
             };
             if self.enter(next) {
                 return;
@@ -271,16 +271,16 @@ impl Node {
     }
 
     /// True when there is nothing more to wait for.
-    fn enter(&self, next: Stage) -> bool {
-        let mut stage = self.0.stage.lock();
-        if *stage == Stage::Stopping {
+    fn enter(&self, next: Lifecycle) -> bool {
+        let mut lifecycle = self.0.lifecycle.lock();
+        if *lifecycle == Lifecycle::Stopping {
             return true;
         }
-        let is_ready = next == Stage::Ready;
+        let is_ready = next == Lifecycle::Ready;
         if is_ready {
             tracing::info!(node = %self.id(), "ready");
         }
-        *stage = next;
+        *lifecycle = next;
         self.0.ready.send_replace(is_ready);
         is_ready
     }

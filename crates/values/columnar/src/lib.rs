@@ -6,7 +6,7 @@
 //! Integers, dates, times and small numerics are 64-bit *words*, which have typed loops. Whatever has no such loop, or overflows in
 //! it, is left to [`functions::Expr::eval`], which therefore defines all results and errors.
 //!
-//! The operators are synchronous, and know neither plans nor tasks. The executor's pipelines take chunks through [`Stage`]s into a
+//! The operators are synchronous, and know neither plans nor tasks. The executor's pipelines take chunks through [`Transform`]s into a
 //! [`join`], [`Groups`](groups::Groups) or a [`TopN`]. A range runs a [`fragment`] of a plan with the same operators, and a push-down
 //! [`program`] a row at a time. Any replica can run a [`piece`] of a pipeline.
 
@@ -31,9 +31,9 @@ pub mod piece;
 pub mod program;
 mod selection;
 mod source;
-mod stage;
 mod text;
 mod top_n;
+mod transform;
 mod vector;
 mod words;
 
@@ -46,6 +46,6 @@ pub use self::keys::BlockKeys;
 pub use self::patch::{ChangedRow, Patch};
 pub use self::selection::{RowIndex, Selection};
 pub use self::source::ColumnSource;
-pub use self::stage::{Driver, Stage};
 pub use self::top_n::TopN;
+pub use self::transform::{Driver, Transform};
 pub use self::vector::Vector;

@@ -1,11 +1,11 @@
 //! The work of a pipeline that another node does for a piece of its scan, and the result, in their binary forms.
 //!
 //! ```text
-//! work   = body(program) stage… END [reduction]
+//! work   = body(program) transform… END [reduction]
 //! result = (output… END) counts
 //! ```
 //!
-//! The work has the leading stages of the pipeline, with the tables of their joins. If it has all of them, it may also begin the
+//! The work has the leading transforms of the pipeline, with the tables of their joins. If it has all of them, it may also begin the
 //! work of the sink.
 
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use crate::codec::{
 use crate::groups::{Grouping, Partial};
 use crate::join::Join;
 use crate::program::Program;
-use crate::{Chunk, KeyFilter, Stage};
+use crate::{Chunk, KeyFilter, Transform};
 
 const END: u8 = 0;
 
@@ -38,10 +38,10 @@ const GROUPS: u8 = 2;
 const FIRST_ROWS: u8 = 3;
 
 pub struct Work {
-    /// The layout of the scan, and the settings and times of the statement. Its filter is one of the stages instead.
+    /// The layout of the scan, and the settings and times of the statement. Its filter is one of the transforms instead.
     pub program: Program,
-    pub stages: Vec<Arc<Stage>>,
-    /// For the rows that have passed all stages of the pipeline.
+    pub transforms: Vec<Arc<Transform>>,
+    /// For the rows that have passed all transforms of the pipeline.
     pub reduction: Option<Reduction>,
 }
 
@@ -64,15 +64,15 @@ pub enum Output {
 }
 
 impl Work {
-    /// Leaves out the stages from the first one that has no binary form, or that brings the size above `bytes_max`.
+    /// Leaves out the transforms from the first one that has no binary form, or that brings the size above `bytes_max`.
     pub fn encode(&mut self, bytes_max: usize) -> Vec<u8> {
         let mut out = Vec::new();
         stored::put_body(&mut out, &self.program.encode());
-        for (number, stage) in self.stages.iter().enumerate() {
+        for (number, transform) in self.transforms.iter().enumerate() {
             let start = out.len();
-            if put_stage(&mut out, stage).is_err() || out.len() > bytes_max {
+            if put_transform(&mut out, transform).is_err() || out.len() > bytes_max {
                 out.truncate(start);
-                self.stages.truncate(number);
+                self.transforms.truncate(number);
                 self.reduction = None;
                 break;
             }
@@ -95,9 +95,9 @@ impl Work {
 
     pub fn decode(mut bytes: &[u8]) -> SqlResult<Work> {
         let input = &mut bytes;
-        let (program, mut stages) = (Program::decode(stored::take_body(input)?)?.ok_or(Malformed)?, Vec::new());
-        while let Some(stage) = take_stage(input)? {
-            stages.push(Arc::new(stage));
+        let (program, mut transforms) = (Program::decode(stored::take_body(input)?)?.ok_or(Malformed)?, Vec::new());
+        while let Some(transform) = take_transform(input)? {
+            transforms.push(Arc::new(transform));
         }
         let reduction = match take_u8(input)? {
             ROWS => None,
@@ -107,10 +107,10 @@ impl Work {
             }
             _ => return Err(Malformed.into()),
         };
-        Ok(checked(Work { program, stages, reduction }, |_| input.is_empty())?)
+        Ok(checked(Work { program, transforms, reduction }, |_| input.is_empty())?)
     }
 
-    /// Reads the result of a piece, and adds its counts to those of the stages.
+    /// Reads the result of a piece, and adds its counts to those of the transforms.
     pub fn decode_result(&self, mut bytes: &[u8]) -> SqlResult<Vec<Output>> {
         let (input, mut outputs) = (&mut bytes, Vec::new());
         loop {
@@ -123,20 +123,20 @@ impl Work {
                 _ => return Err(Malformed.into()),
             });
         }
-        let counts = checked(u64::take_all(input)?, |counts| counts.len() == counters(&self.stages).count())?;
-        for (counter, count) in counters(&self.stages).zip(counts) {
+        let counts = checked(u64::take_all(input)?, |counts| counts.len() == counters(&self.transforms).count())?;
+        for (counter, count) in counters(&self.transforms).zip(counts) {
             counter.fetch_add(count, Relaxed);
         }
         Ok(outputs)
     }
 
-    /// The stages for one piece, which has counters of its own.
-    pub fn stages_for_piece(&self) -> Vec<Arc<Stage>> {
-        let own = |stage: &Arc<Stage>| match **stage {
-            Stage::Count(_) => Arc::new(Stage::Count(Arc::default())),
-            _ => stage.clone(),
+    /// The transforms for one piece, which has counters of its own.
+    pub fn transforms_for_piece(&self) -> Vec<Arc<Transform>> {
+        let own = |transform: &Arc<Transform>| match **transform {
+            Transform::Count(_) => Arc::new(Transform::Count(Arc::default())),
+            _ => transform.clone(),
         };
-        self.stages.iter().map(own).collect()
+        self.transforms.iter().map(own).collect()
     }
 }
 
@@ -163,56 +163,58 @@ impl ResultWriter {
         self.0.len()
     }
 
-    /// `stages` are those that have run.
-    pub fn finish(mut self, stages: &[Arc<Stage>]) -> Vec<u8> {
+    /// `transforms` are those that have run.
+    pub fn finish(mut self, transforms: &[Arc<Transform>]) -> Vec<u8> {
         self.0.push(END);
-        u64::put_all(&mut self.0, &Vec::from_iter(counters(stages).map(|counter| counter.load(Relaxed))));
+        u64::put_all(&mut self.0, &Vec::from_iter(counters(transforms).map(|counter| counter.load(Relaxed))));
         self.0
     }
 }
 
-fn counters(stages: &[Arc<Stage>]) -> impl Iterator<Item = &AtomicU64> {
-    stages.iter().filter_map(|stage| if let Stage::Count(counter) = &**stage { Some(&**counter) } else { None })
+fn counters(transforms: &[Arc<Transform>]) -> impl Iterator<Item = &AtomicU64> {
+    transforms
+        .iter()
+        .filter_map(|transform| if let Transform::Count(counter) = &**transform { Some(&**counter) } else { None })
 }
 
-fn put_stage(out: &mut Vec<u8>, stage: &Stage) -> Result<(), Unencodable> {
-    match stage {
-        Stage::KeyFilter(column, filter) => {
+fn put_transform(out: &mut Vec<u8>, transform: &Transform) -> Result<(), Unencodable> {
+    match transform {
+        Transform::KeyFilter(column, filter) => {
             out.push(KEY_FILTER);
             put_number(out, *column);
             filter.put(out);
         }
-        Stage::Filter(condition) => {
+        Transform::Filter(condition) => {
             out.push(FILTER);
             codec::put(out, condition);
         }
-        Stage::Project(exprs) => {
+        Transform::Project(exprs) => {
             out.push(PROJECT);
             put_list(out, exprs, codec::put);
         }
-        Stage::Join(join) => {
+        Transform::Join(join) => {
             out.push(JOIN);
             join.put_all(out)?;
         }
-        Stage::Divide(rows_max) => {
+        Transform::Divide(rows_max) => {
             out.push(DIVIDE);
             put_number(out, *rows_max);
         }
-        Stage::Count(_) => out.push(COUNT),
+        Transform::Count(_) => out.push(COUNT),
     }
     Ok(())
 }
 
 /// `None` after the last.
-fn take_stage(input: &mut &[u8]) -> Result<Option<Stage>, Malformed> {
+fn take_transform(input: &mut &[u8]) -> Result<Option<Transform>, Malformed> {
     Ok(Some(match take_u8(input)? {
         END => return Ok(None),
-        KEY_FILTER => Stage::KeyFilter(take_number(input)?, KeyFilter::take(input)?),
-        FILTER => Stage::Filter(codec::take(input)?),
-        PROJECT => Stage::Project(take_list(input, codec::take)?),
-        JOIN => Stage::Join(Arc::new(Join::take_all(input)?)),
-        DIVIDE => Stage::Divide(take_number(input)?),
-        COUNT => Stage::Count(Arc::default()),
+        KEY_FILTER => Transform::KeyFilter(take_number(input)?, KeyFilter::take(input)?),
+        FILTER => Transform::Filter(codec::take(input)?),
+        PROJECT => Transform::Project(take_list(input, codec::take)?),
+        JOIN => Transform::Join(Arc::new(Join::take_all(input)?)),
+        DIVIDE => Transform::Divide(take_number(input)?),
+        COUNT => Transform::Count(Arc::default()),
         _ => return Err(Malformed),
     }))
 }

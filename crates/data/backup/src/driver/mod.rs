@@ -2,8 +2,8 @@
 //! pausing.
 
 mod create;
+mod phases;
 mod restore;
-mod stages;
 #[cfg(test)]
 mod tests;
 

@@ -5,7 +5,7 @@ use jobs::Job;
 use keyspace::Timestamp;
 use sqlstate::SqlResult;
 
-use super::stages::{Loading, Stage, stages};
+use super::phases::{Loading, Phase, phases};
 use super::{Driver, REPORT_INTERVAL};
 use crate::archive::{Backups, DataFile, Delta, Layer, Manifest, RestorePoint};
 use crate::block::Block;
@@ -36,22 +36,22 @@ impl Driver<'_> {
         let chain = self.archive.whole_chain(&backups, &point.backup).await?;
         let selection = self.select(point, scope, &chain, &backups).await?;
         let plan: RestorePlan = self.call(Call::PlanRestore(selection.clone())).await?;
-        let stages = stages(&chain, &plan.relocations, point.at);
-        let bytes = |stage: &Stage<'_>| -> u64 {
-            match stage {
-                Stage::Load(loading) => loading.files.iter().map(|file| file.bytes).sum(),
-                Stage::Link(_) => 0,
+        let phases = phases(&chain, &plan.relocations, point.at);
+        let bytes = |phase: &Phase<'_>| -> u64 {
+            match phase {
+                Phase::Load(loading) => loading.files.iter().map(|file| file.bytes).sum(),
+                Phase::Link(_) => 0,
             }
         };
-        let (total, mut done): (u64, u64) = (stages.iter().map(bytes).sum(), 0);
-        for (number, stage) in stages.iter().enumerate() {
+        let (total, mut done): (u64, u64) = (phases.iter().map(bytes).sum(), 0);
+        for (number, phase) in phases.iter().enumerate() {
             let mut count = |file: &DataFile| {
                 done += file.bytes;
                 self.set_progress(done, total);
             };
-            match stage {
-                Stage::Load(loading) => self.load_stage(loading, number as u64, &plan, &mut count).await?,
-                Stage::Link(deltas) => self.link_stage(deltas, number as u64, &plan).await?,
+            match phase {
+                Phase::Load(loading) => self.load_phase(loading, number as u64, &plan, &mut count).await?,
+                Phase::Link(deltas) => self.link_phase(deltas, number as u64, &plan).await?,
             }
         }
         self.call(Call::Publish(selection)).await
@@ -86,25 +86,25 @@ impl Driver<'_> {
     }
 
     /// Calls `on_loaded` for each file, including those that an earlier run has loaded.
-    async fn load_stage(
+    async fn load_phase(
         &self,
-        stage: &Loading<'_>,
+        phase: &Loading<'_>,
         number: u64,
         plan: &RestorePlan,
         on_loaded: &mut (dyn FnMut(&DataFile) + Send),
     ) -> SqlResult<()> {
-        let start = |files: usize| Position { stage: number, files: files as u64 };
-        let mut loaded = (0..stage.files.len()).take_while(|file| start(*file) < plan.position).count();
-        stage.files[..loaded].iter().for_each(|file| on_loaded(file));
-        if loaded == stage.files.len() {
+        let start = |files: usize| Position { phase: number, files: files as u64 };
+        let mut loaded = (0..phase.files.len()).take_while(|file| start(*file) < plan.position).count();
+        phase.files[..loaded].iter().for_each(|file| on_loaded(file));
+        if loaded == phase.files.len() {
             return Ok(());
         }
         self.call::<Job>(Call::Advance(start(loaded))).await?;
-        let load = |file: usize| self.load_file(stage, plan, start(file));
-        let mut loads = stream::iter(loaded..stage.files.len()).map(load).buffered(PARALLEL_LOADS);
+        let load = |file: usize| self.load_file(phase, plan, start(file));
+        let mut loads = stream::iter(loaded..phase.files.len()).map(load).buffered(PARALLEL_LOADS);
         let mut saved_at = self.env.now();
         while loads.next().await.transpose()?.is_some() {
-            on_loaded(stage.files[loaded]);
+            on_loaded(phase.files[loaded]);
             loaded += 1;
             if self.env.now().since(saved_at) >= REPORT_INTERVAL {
                 self.call::<Job>(Call::Advance(start(loaded))).await?;
@@ -114,24 +114,24 @@ impl Driver<'_> {
         Ok(())
     }
 
-    async fn load_file(&self, stage: &Loading<'_>, plan: &RestorePlan, position: Position) -> SqlResult<()> {
-        let file = stage.files[position.files as usize];
-        let block = self.archive.read_block(stage.backup, file).await?;
-        let (relocations, deltas) = stage.rows.of_file(file);
+    async fn load_file(&self, phase: &Loading<'_>, plan: &RestorePlan, position: Position) -> SqlResult<()> {
+        let file = phase.files[position.files as usize];
+        let block = self.archive.read_block(phase.backup, file).await?;
+        let (relocations, deltas) = phase.rows.of_file(file);
         let has_oids = relocations.iter().any(|it| it.oids.is_some() || it.kept_oids.is_some());
         let objects = if has_oids { plan.objects.clone() } else { Default::default() };
         let plan = RestorePlan { relocations, types: plan.types.clone(), position, objects };
-        self.call(Call::Load(Load { block, at: stage.at, plan, after: stage.after, deltas, is_first: stage.is_first }))
+        self.call(Call::Load(Load { block, at: phase.at, plan, after: phase.after, deltas, is_first: phase.is_first }))
             .await
     }
 
-    async fn link_stage(&self, deltas: &[Delta], stage: u64, plan: &RestorePlan) -> SqlResult<()> {
-        if stage < plan.position.stage {
+    async fn link_phase(&self, deltas: &[Delta], phase: u64, plan: &RestorePlan) -> SqlResult<()> {
+        if phase < plan.position.phase {
             return Ok(());
         }
-        self.call::<Job>(Call::Advance(Position { stage, files: 0 })).await?;
+        self.call::<Job>(Call::Advance(Position { phase, files: 0 })).await?;
         for part in deltas.chunks(LINKS_PER_REQUEST) {
-            self.call::<()>(Call::Link(LinkStorages { stage, deltas: part.to_vec() })).await?;
+            self.call::<()>(Call::Link(LinkStorages { phase, deltas: part.to_vec() })).await?;
         }
         Ok(())
     }

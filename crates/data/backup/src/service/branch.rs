@@ -91,10 +91,10 @@ impl Service {
         self.protections.protect("a new branch", at, Duration::ZERO).await
     }
 
-    /// Only the restore writes to the sources, and not before its next stage. So no collection can remove their present rows
+    /// Only the restore writes to the sources, and not before its next phase. So no collection can remove their present rows
     /// before it finds the links.
     pub(super) async fn link_restored(&self, lease: Lease, request: &LinkStorages) -> SqlResult<()> {
-        let txn = self.begin_at_stage(lease, request.stage).await?;
+        let txn = self.begin_at_phase(lease, request.phase).await?;
         for delta in &request.deltas {
             let (storage, source) = (TableId(delta.storage), TableId(delta.source));
             if !storage.may_have_base() {

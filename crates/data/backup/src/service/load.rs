@@ -30,21 +30,21 @@ enum Piece {
 
 impl Service {
     pub(super) async fn load(&self, lease: Lease, load: &Load) -> SqlResult<()> {
-        let (owned, stage) = (load.clone(), load.plan.position.stage);
+        let (owned, phase) = (load.clone(), load.plan.position.phase);
         let keeps_order = load.plan.relocations.iter().flat_map(|it| &it.oids).all(|oids| oids.keys.is_empty());
         // A run is written only into empty storage.
-        let run_bytes_max = ((stage == 0 || load.is_first) && keeps_order).then(|| self.txn.run_bytes_max());
+        let run_bytes_max = ((phase == 0 || load.is_first) && keeps_order).then(|| self.txn.run_bytes_max());
         let constrained = self.jobs.retry(|| async { Ok(unlisted_rules::storages(&self.txn).await?) }).await?;
         for piece in self.env.blocking(move || pieces(&owned, run_bytes_max)).await? {
-            self.jobs.retry(|| self.write(lease, stage, &piece, &constrained)).await?;
+            self.jobs.retry(|| self.write(lease, phase, &piece, &constrained)).await?;
         }
         Ok(())
     }
 
-    /// A delayed request of an earlier stage must not overwrite the newer rows of a later one, or those of a published table.
-    /// A run is therefore written at the timestamp at which the job was still at its stage.
-    async fn write(&self, lease: Lease, stage: u64, piece: &Piece, constrained: &[TableId]) -> SqlResult<()> {
-        let txn = self.begin_at_stage(lease, stage).await?;
+    /// A delayed request of an earlier phase must not overwrite the newer rows of a later one, or those of a published table.
+    /// A run is therefore written at the timestamp at which the job was still at its phase.
+    async fn write(&self, lease: Lease, phase: u64, piece: &Piece, constrained: &[TableId]) -> SqlResult<()> {
+        let txn = self.begin_at_phase(lease, phase).await?;
         match piece {
             Piece::Run(rows) => self.txn.ingest(txn.timestamp().at, rows.clone()).await?,
             Piece::Batch(rows) => {
@@ -56,11 +56,11 @@ impl Service {
         Ok(())
     }
 
-    /// A transaction that commits only while the job is at this stage.
-    pub(super) async fn begin_at_stage(&self, lease: Lease, stage: u64) -> SqlResult<Transaction> {
+    /// A transaction that commits only while the job is at this phase.
+    pub(super) async fn begin_at_phase(&self, lease: Lease, phase: u64) -> SqlResult<Transaction> {
         let txn = self.txn.begin(TxnOptions::default()).await?;
-        if Checkpoint::of(&self.jobs.fence(&txn, lease).await?)?.position.stage != stage {
-            return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, "the restore is at another stage"));
+        if Checkpoint::of(&self.jobs.fence(&txn, lease).await?)?.position.phase != phase {
+            return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, "the restore is at another phase"));
         }
         Ok(txn)
     }

@@ -85,7 +85,7 @@ impl Shift {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Stage {
+pub(super) enum MovePhase {
     /// The move has not begun.
     Start,
     /// The move has begun, or is considered as the undoing of another. Half the gain is enough.
@@ -327,7 +327,7 @@ impl<'a> LoadModel<'a> {
     }
 
     /// Judges a move from one placement of a range to another. `None` if it is not worth making.
-    pub fn judge(&self, entry: &Entry, from: Shift, to: Shift, stage: Stage) -> Option<Verdict> {
+    pub fn judge(&self, entry: &Entry, from: Shift, to: Shift, phase: MovePhase) -> Option<Verdict> {
         let range = entry.descriptor.id;
         let load = self.of_range(range)?;
         let nodes = self.compare(load, self.counted(range)?, [from, to]);
@@ -344,7 +344,7 @@ impl<'a> LoadModel<'a> {
             false => bonus(to.leader, 1, PARTNERS_ATTRACTED) - bonus(from.leader, 0, PARTNERS_KEPT),
         };
 
-        let is_start = stage == Stage::Start;
+        let is_start = phase == MovePhase::Start;
         let is_copy = is_start && from.replica != to.replica;
         let (copied, margin) =
             if is_copy { (entry.size_bytes, knobs::COPY_MARGIN.get() * self.floor()) } else { (0, 0.0) };
@@ -376,7 +376,8 @@ impl<'a> LoadModel<'a> {
 
     /// True if load balancing might undo this move.
     pub fn would_undo(&self, entry: &Entry, shift: Shift) -> bool {
-        leader_of(entry).is_some_and(|leader| self.judge(entry, shift, Shift::led_by(leader), Stage::Finish).is_some())
+        leader_of(entry)
+            .is_some_and(|leader| self.judge(entry, shift, Shift::led_by(leader), MovePhase::Finish).is_some())
     }
 
     /// The reason for a move that has not been counted yet.

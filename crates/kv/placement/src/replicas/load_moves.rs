@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use keyspace::{NodeId, RangeId};
 use rpc::range::ReplicaRole;
 
-use super::load_model::{Shift, Stage, Verdict, main_gateway};
+use super::load_model::{MovePhase, Shift, Verdict, main_gateway};
 use super::node_model::{NodeModel, has_replica};
 use super::{Action, Decision};
 use crate::directory::Entry;
@@ -42,7 +42,8 @@ impl<'a> NodeModel<'a> {
             if !is_spare || !self.takes_leaders(learner) || self.situation.manual_moves.contains_key(&range) {
                 continue;
             }
-            let judge = |shift| Some((shift, self.loads.judge(entry, Shift::led_by(leader), shift, Stage::Finish)?));
+            let judge =
+                |shift| Some((shift, self.loads.judge(entry, Shift::led_by(leader), shift, MovePhase::Finish)?));
             if let Some((shift, _)) = best(self.relocations(entry, leader, learner).into_iter().filter_map(judge)) {
                 self.loads.assume(range, shift);
             }
@@ -83,7 +84,7 @@ impl<'a> NodeModel<'a> {
             if self.leader_moves_left == 0 {
                 return;
             }
-            let judge = |shift| Some((shift, self.loads.judge(entry, Shift::led_by(leader), shift, Stage::Start)?));
+            let judge = |shift| Some((shift, self.loads.judge(entry, Shift::led_by(leader), shift, MovePhase::Start)?));
             let Some((shift, verdict)) = best(self.takers(entry, leader).map(Shift::led_by).filter_map(judge)) else {
                 continue;
             };
@@ -128,10 +129,10 @@ impl<'a> NodeModel<'a> {
 
     /// A leader follows its new replica in a later step, which must be worth making by itself.
     fn judge_relocation(&self, entry: &Entry, leader: NodeId, shift: Shift) -> Option<Verdict> {
-        let verdict = self.loads.judge(entry, Shift::led_by(leader), shift, Stage::Start)?;
+        let verdict = self.loads.judge(entry, Shift::led_by(leader), shift, MovePhase::Start)?;
         let is_transfer_optional = shift.leader != leader && shift.replica.is_some_and(|(from, _)| from != leader);
         if is_transfer_optional {
-            self.loads.judge(entry, Shift { leader, ..shift }, shift, Stage::Start)?;
+            self.loads.judge(entry, Shift { leader, ..shift }, shift, MovePhase::Start)?;
         }
         Some(verdict)
     }

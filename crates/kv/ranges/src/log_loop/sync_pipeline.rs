@@ -1,7 +1,7 @@
 //! Group commit: tracks the log writes that wait for an fsync, and the one fsync that may be running.
 //!
 //! Everything that is written while a sync runs shares the next one, whichever thread has written it. An output passes
-//! through four stages:
+//! through four queues:
 //!
 //! ```text
 //!   polled ──► waiting ──► running ──► synced ──► the thread that holds its replica next
@@ -45,13 +45,13 @@ type SyncGroup = SmallMap<RangeId, Unsynced>;
 pub struct SyncPipeline {
     /// Each output with its entries.
     polled: Vec<(RangeId, Unsynced, Volume)>,
-    stages: Arc<Mutex<Stages>>,
+    queues: Arc<Mutex<Queues>>,
     /// The running sync, if the log loop has handed it to another.
     job: Job<storage::Result<()>>,
 }
 
 #[derive(Default)]
-struct Stages {
+struct Queues {
     /// Written since the last sync began.
     waiting: SyncGroup,
     waiting_volume: Volume,
@@ -68,7 +68,7 @@ struct Stages {
 impl SyncPipeline {
     /// A handle for another thread.
     pub fn sibling(&self) -> SyncPipeline {
-        SyncPipeline { stages: self.stages.clone(), ..SyncPipeline::default() }
+        SyncPipeline { queues: self.queues.clone(), ..SyncPipeline::default() }
     }
 
     /// Queues a replica's output, which has `volume` of log entries, behind its earlier output.
@@ -81,12 +81,12 @@ impl SyncPipeline {
         if self.polled.is_empty() {
             return;
         }
-        let mut stages = self.stages.lock();
+        let mut queues = self.queues.lock();
         for (range, output, volume) in self.polled.drain(..) {
-            stages.waiting_volume.entries += volume.entries;
-            stages.waiting_volume.weight += volume.weight;
-            let Some(earlier) = stages.waiting.get_mut(&range) else {
-                stages.waiting.get_or_insert_with(range, || output);
+            queues.waiting_volume.entries += volume.entries;
+            queues.waiting_volume.weight += volume.weight;
+            let Some(earlier) = queues.waiting.get_mut(&range) else {
+                queues.waiting.get_or_insert_with(range, || output);
                 continue;
             };
             assert!(earlier.number <= output.number, "the numbers of outputs never decrease");
@@ -98,52 +98,52 @@ impl SyncPipeline {
 
     /// Asks for a sync of what is written so far.
     pub fn request(&mut self) {
-        self.stages.lock().is_requested = true;
+        self.queues.lock().is_requested = true;
     }
 
     /// True if a published output of the range has not taken effect yet.
     pub fn holds(&self, range: RangeId) -> bool {
-        let Stages { waiting, running, synced, .. } = &*self.stages.lock();
+        let Queues { waiting, running, synced, .. } = &*self.queues.lock();
         waiting.contains_key(&range) || running.contains_key(&range) || synced.iter().any(|(it, _)| *it == range)
     }
 
     /// When the running sync began, if there is one.
     pub fn running_since(&self) -> Option<Mono> {
-        self.stages.lock().running_since
+        self.queues.lock().running_since
     }
 
     /// True if a sync should begin.
     pub fn is_due(&self) -> bool {
-        self.stages.lock().is_due()
+        self.queues.lock().is_due()
     }
 
     /// True if a sync should begin, or outputs are synced.
     pub fn has_work(&self) -> bool {
-        let stages = self.stages.lock();
-        stages.is_due() || !stages.synced.is_empty()
+        let queues = self.queues.lock();
+        queues.is_due() || !queues.synced.is_empty()
     }
 
     /// The weight of the entries of the sync that is due, and whether `test` holds for all its ranges.
     pub fn inspect_due(&self, test: impl Fn(&RangeId) -> bool) -> Option<(usize, bool)> {
-        let stages = self.stages.lock();
-        stages.is_due().then(|| (stages.waiting_volume.weight, stages.waiting.iter().all(|(range, _)| test(range))))
+        let queues = self.queues.lock();
+        queues.is_due().then(|| (queues.waiting_volume.weight, queues.waiting.iter().all(|(range, _)| test(range))))
     }
 
     /// Returns `None` unless a sync is due. The caller must then call [`sync_log`] and [`SyncPipeline::end`].
     pub fn begin(&mut self, shared: &Shared) -> Option<SyncLength> {
-        let stages = &mut *self.stages.lock();
-        if !stages.is_due() {
+        let queues = &mut *self.queues.lock();
+        if !queues.is_due() {
             return None;
         }
         let now = shared.env.now();
-        assert!(stages.running.is_empty(), "the last sync has passed its outputs on");
-        std::mem::swap(&mut stages.running, &mut stages.waiting);
-        stages.running_since = Some(now);
+        assert!(queues.running.is_empty(), "the last sync has passed its outputs on");
+        std::mem::swap(&mut queues.running, &mut queues.waiting);
+        queues.running_since = Some(now);
         shared.disk_speed.begin_sync(now);
-        stages.is_requested = false;
-        let Volume { entries, weight } = std::mem::take(&mut stages.waiting_volume);
+        queues.is_requested = false;
+        let Volume { entries, weight } = std::mem::take(&mut queues.waiting_volume);
         shared.metrics.entries_synced.inc_by(entries as u64);
-        let is_quick = stages.slow_syncs_left > 0 || buggify!(&shared.env, "sync_is_expected_to_be_quick", 0.5);
+        let is_quick = queues.slow_syncs_left > 0 || buggify!(&shared.env, "sync_is_expected_to_be_quick", 0.5);
         let is_small = weight.max(1) <= shared.env.knobs().inline_sync_entries;
         Some(if is_quick && is_small { SyncLength::Brief } else { SyncLength::Long })
     }
@@ -164,12 +164,12 @@ impl SyncPipeline {
     /// Reports that the running sync has succeeded.
     pub fn end(&mut self, shared: &Shared) {
         let took = {
-            let stages = &mut *self.stages.lock();
-            let took = shared.env.now().since(stages.running_since.take().expect("a sync was running"));
+            let queues = &mut *self.queues.lock();
+            let took = shared.env.now().since(queues.running_since.take().expect("a sync was running"));
             shared.disk_speed.end_sync(took);
-            stages.synced.extend(drain(&mut stages.running));
-            stages.slow_syncs_left =
-                if took <= knobs::QUICK_SYNC.get() { SLOW_SYNCS_MAX } else { stages.slow_syncs_left.saturating_sub(1) };
+            queues.synced.extend(drain(&mut queues.running));
+            queues.slow_syncs_left =
+                if took <= knobs::QUICK_SYNC.get() { SLOW_SYNCS_MAX } else { queues.slow_syncs_left.saturating_sub(1) };
             took
         };
         shared.metrics.note_sync(took);
@@ -177,18 +177,18 @@ impl SyncPipeline {
     }
 
     pub fn visit_synced(&self, visit: impl FnMut(RangeId)) {
-        self.stages.lock().synced.iter().map(|(range, _)| *range).for_each(visit);
+        self.queues.lock().synced.iter().map(|(range, _)| *range).for_each(visit);
     }
 
     /// Takes the synced outputs of some ranges.
     pub fn take_synced(&mut self, is_wanted: impl Fn(RangeId) -> bool) -> SmallVec<[(RangeId, Unsynced); 1]> {
-        self.stages.lock().synced.extract_if(.., |(range, _)| is_wanted(*range)).collect()
+        self.queues.lock().synced.extract_if(.., |(range, _)| is_wanted(*range)).collect()
     }
 
     /// A replica has a new raft instance, which counts its outputs from 1. Queued messages are still sent.
     pub fn reset_numbers(&mut self, range: RangeId) {
         assert!(self.polled.is_empty(), "entries are applied after the log is written");
-        let Stages { waiting, running, synced, .. } = &mut *self.stages.lock();
+        let Queues { waiting, running, synced, .. } = &mut *self.queues.lock();
         let synced = synced.iter_mut().filter(|(it, _)| *it == range).map(|(_, output)| output);
         for output in synced.chain(waiting.get_mut(&range)).chain(running.get_mut(&range)) {
             output.number = 0;
@@ -198,10 +198,10 @@ impl SyncPipeline {
     /// Discards the outputs of a replica that is no longer driven.
     pub fn remove(&mut self, range: RangeId) {
         self.polled.retain(|(it, ..)| *it != range);
-        let mut stages = self.stages.lock();
-        stages.waiting.remove(&range);
-        stages.running.remove(&range);
-        stages.synced.retain(|(it, _)| *it != range);
+        let mut queues = self.queues.lock();
+        queues.waiting.remove(&range);
+        queues.running.remove(&range);
+        queues.synced.retain(|(it, _)| *it != range);
     }
 }
 
@@ -209,7 +209,7 @@ pub fn sync_log(engine: &dyn Engine) -> storage::Result<()> {
     if env::sabotage("skip_sync") { Ok(()) } else { engine.sync() }
 }
 
-impl Stages {
+impl Queues {
     fn is_due(&self) -> bool {
         self.running_since.is_none() && (self.is_requested || !self.waiting.is_empty())
     }

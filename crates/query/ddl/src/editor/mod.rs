@@ -1,6 +1,6 @@
-//! The staging area for the catalog changes of one statement.
+//! Collects the catalog changes of one statement.
 //!
-//! An [`Editor`] holds a private copy of the catalog. Saving or deleting a descriptor changes that copy, and stages the rows and
+//! An [`Editor`] holds a private copy of the catalog. Saving or deleting a descriptor changes that copy, and records the rows and
 //! locks that the change needs. [`Editor::flush`] takes the locks and writes the rows.
 //!
 //! The editor lends its state to types that only read it:
@@ -12,6 +12,7 @@
 
 mod appearance;
 pub mod bind;
+mod catalog_writes;
 pub mod changes;
 mod collations;
 pub mod comments;
@@ -34,7 +35,6 @@ pub mod residency;
 pub mod rewrite_uses;
 pub mod rewrites;
 pub mod roles;
-mod staged;
 pub mod storage;
 pub mod temporary;
 
@@ -54,6 +54,7 @@ use txn::LockMode;
 use types::Oid;
 
 use self::bind::DefinitionBinder;
+use self::catalog_writes::CatalogWrites;
 use self::changes::Changes;
 use self::current_role::CurrentRole;
 use self::effects::{Effects, PendingWork};
@@ -61,7 +62,6 @@ use self::lookup::Lookup;
 use self::nested::Nesting;
 use self::notices::Notices;
 use self::rewrites::OnlineRewrite;
-use self::staged::StagedRows;
 use crate::DdlContext;
 
 pub struct Editor<'a> {
@@ -70,7 +70,7 @@ pub struct Editor<'a> {
     pub catalog: Catalog,
     /// The session's search path. CREATE SCHEMA extends it for its elements.
     pub path: SearchPath,
-    pub staged: StagedRows,
+    pub catalog_writes: CatalogWrites,
     pub effects: Effects,
     pub pending: PendingWork,
     pub nesting: Nesting,
@@ -89,7 +89,7 @@ impl<'a> Editor<'a> {
             cx,
             catalog: Catalog::clone(cx.catalog),
             path: cx.path.clone(),
-            staged: StagedRows::default(),
+            catalog_writes: CatalogWrites::default(),
             effects: Effects::default(),
             pending: PendingWork::default(),
             nesting: Nesting::new(&cx),
@@ -134,7 +134,7 @@ impl<'a> Editor<'a> {
             before: self.cx.catalog,
             after: &self.catalog,
             edited: &self.edited,
-            unwritten: self.staged.descriptors(),
+            unwritten: self.catalog_writes.descriptors(),
             effects: &self.effects,
             own_job: self.online.as_ref().and_then(OnlineRewrite::job),
         }
@@ -188,12 +188,12 @@ impl<'a> Editor<'a> {
     /// The lock alone cannot detect that, because adding a dependent does not write the object's row.
     pub fn lock_with_dependents(&mut self, object: ObjectId) {
         self.lock(object.descriptor());
-        self.staged.require_same_dependents(object);
+        self.catalog_writes.require_same_dependents(object);
     }
 
     fn lock_descriptor(&mut self, (kind, oid): DescriptorId, mode: LockMode) {
         if self.catalog.get(kind, oid).is_some_and(|(_, descriptor)| !self.catalog.is_temporary(&descriptor)) {
-            self.staged.lock_key(descriptor_key(kind, oid), mode);
+            self.catalog_writes.lock_key(descriptor_key(kind, oid), mode);
         }
     }
 
@@ -212,12 +212,12 @@ impl<'a> Editor<'a> {
             self.has_unreadable |= Descriptor::decode(&encoded).is_none();
             self.catalog.set_temporary_size(id, encoded.len());
             self.record_dependent(id, old.as_ref(), Some(&descriptor));
-            return self.staged.move_temporary_storage(old.as_ref(), Some(&descriptor));
+            return self.catalog_writes.move_temporary_storage(old.as_ref(), Some(&descriptor));
         }
         let [known, needed] = [old.as_ref(), Some(&descriptor)]
             .map(|it| it.map(|it| references::of(&self.catalog, self.database(), it)).unwrap_or_default());
         needed.difference(&known).for_each(|referenced| self.rely_on(*referenced));
-        self.staged.write_names(old.as_ref(), Some(&descriptor));
+        self.catalog_writes.write_names(old.as_ref(), Some(&descriptor));
         self.write_descriptor(&descriptor, Some(descriptor.encode().into()));
     }
 
@@ -235,7 +235,7 @@ impl<'a> Editor<'a> {
         for descriptor in descriptors {
             // No other transaction knows the parent of these names, so they need no locks.
             for name in descriptor.names() {
-                self.staged.write_row(name_key(name.class, name.parent, &name.name), name_value(name.oid));
+                self.catalog_writes.write_row(name_key(name.class, name.parent, &name.name), name_value(name.oid));
             }
             // The OID of a linguistic collation is not allocated, so another transaction may choose the same.
             if descriptor.kind() == DescriptorKind::Collation {
@@ -274,10 +274,10 @@ impl<'a> Editor<'a> {
         if self.catalog.is_temporary(&old) {
             self.catalog.set_temporary_size(id, 0);
             self.record_dependent(id, Some(&old), None);
-            self.staged.move_temporary_storage(Some(&old), None);
+            self.catalog_writes.move_temporary_storage(Some(&old), None);
         } else {
             self.lock(id);
-            self.staged.write_names(Some(&old), None);
+            self.catalog_writes.write_names(Some(&old), None);
             self.write_descriptor(&old, None);
         }
         self.catalog.remove_own(id.0, id.1);
@@ -289,7 +289,7 @@ impl<'a> Editor<'a> {
         }
         self.has_unreadable |= value.as_ref().is_some_and(|row| Descriptor::decode(row).is_none());
         self.catalog.set_stored_size(descriptor.id(), value.as_ref().map_or(0, Bytes::len));
-        self.staged.write_descriptor(descriptor.id(), value);
+        self.catalog_writes.write_descriptor(descriptor.id(), value);
     }
 
     /// Keeps the stored copy of a temporary descriptor in step, and locks the objects on which it has come to depend.
@@ -299,8 +299,8 @@ impl<'a> Editor<'a> {
         after.difference(&before).for_each(|referenced| self.rely_on(*referenced));
         let key = || dependent_key(self.cx.node, self.cx.session, id);
         match new.filter(|_| !after.is_empty()) {
-            Some(new) => self.staged.write_row(key(), new.encode().into()),
-            None if !before.is_empty() => self.staged.delete_row(key()),
+            Some(new) => self.catalog_writes.write_row(key(), new.encode().into()),
+            None if !before.is_empty() => self.catalog_writes.delete_row(key()),
             None => {}
         }
     }
@@ -319,9 +319,9 @@ impl<'a> Editor<'a> {
         temporary::check_references(self.changes())?;
         rewrites::check_running(self.changes())?;
         // This includes the relations that the statement reached through dependencies.
-        for (_, oid) in self.staged.descriptors() {
+        for (_, oid) in self.catalog_writes.descriptors() {
             self.cx.catalog.table(*oid).map_or(Ok(()), |table| table.check_supported())?;
         }
-        self.staged.write(&self.cx, &self.path).await
+        self.catalog_writes.write(&self.cx, &self.path).await
     }
 }

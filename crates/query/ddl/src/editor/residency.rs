@@ -61,9 +61,9 @@ pub(super) async fn rewrite_statistics(editor: &mut Editor<'_>) -> SqlResult<()>
                 // Nodes replace their copies only with later statistics.
                 let later =
                     TableStatistics { read_at: Timestamp(known.read_at.0 + 1), ..TableStatistics::clone(&known) };
-                editor.staged.write_row(key, later.encode_for(&new).into());
+                editor.catalog_writes.write_row(key, later.encode_for(&new).into());
             }
-            None => editor.staged.delete_row(key),
+            None => editor.catalog_writes.delete_row(key),
         }
     }
     Ok(())

@@ -27,14 +27,14 @@ pub fn drop_rows(editor: &mut Editor<'_>, storage: TableId) {
         editor.catalog.relation_with_storage(storage).or_else(|| editor.cx.catalog.relation_with_storage(storage));
     if let Some(table) = table.filter(|table| table.is_constrained() && editor.cx.txn.cluster_version() >= V10) {
         let rules = unlisted_rules::value(&table.placement_rules());
-        editor.staged.write_row(unlisted_rules::key(storage, Reason::Dropped), rules);
+        editor.catalog_writes.write_row(unlisted_rules::key(storage, Reason::Dropped), rules);
     }
-    editor.staged.write_row(rows::dropped_key(storage, None), rows::dropped_value());
+    editor.catalog_writes.write_row(rows::dropped_key(storage, None), rows::dropped_value());
 }
 
 /// Schedules the entries of one index for garbage collection.
 pub fn drop_index(editor: &mut Editor<'_>, storage: TableId, index: IndexId) {
-    editor.staged.write_row(rows::dropped_key(storage, Some(index)), rows::dropped_value());
+    editor.catalog_writes.write_row(rows::dropped_key(storage, Some(index)), rows::dropped_value());
 }
 
 /// Gives a table or materialized view new, empty storage.

@@ -43,7 +43,7 @@ pub async fn write_ahead(editor: &mut Editor<'_>, storage: TableId, state: Seque
     txn.writes().put(ahead.note.0, Some(ahead.note.1), false)?;
     txn.writes().put(value_key(storage), Some(state.encode()), false)?;
     txn.commit().await?;
-    editor.staged.write_row(ahead.claim, Bytes::new());
+    editor.catalog_writes.write_row(ahead.claim, Bytes::new());
     Ok(())
 }
 

@@ -7,7 +7,7 @@ use sqlstate::SqlResult;
 
 use super::limit::limit_count;
 use super::reduction;
-use super::shuffle::Stage;
+use super::shuffle::ShuffledPlan;
 use crate::operator::KeyFilters;
 use crate::scan::Reader;
 use crate::spans::{Targets, targets};
@@ -37,7 +37,7 @@ pub async fn fragments(ctx: &Context, plan: &PlanRef, params: usize) -> SqlResul
         let reduction = match plan.node {
             _ if shuffle.is_some() => shuffle,
             Node::Project { .. } => reduction,
-            Node::Filter { .. } if Stage::of(&plan).is_some() => reduction,
+            Node::Filter { .. } if ShuffledPlan::of(&plan).is_some() => reduction,
             _ => reduction_below(ctx, &plan).await?,
         };
         // Whether the consumer of the first input may stop early.
@@ -56,8 +56,10 @@ pub async fn fragments(ctx: &Context, plan: &PlanRef, params: usize) -> SqlResul
 
 /// The last step of the scans below `plan`, if that is shuffled. `is_reduced`: the tasks begin an aggregate or a top-n above it.
 async fn shuffle_of(ctx: &Context, plan: &PlanRef, is_reduced: bool) -> SqlResult<Option<&'static str>> {
-    let Some(stage) = (if is_reduced { Stage::of(plan) } else { Stage::for_all_rows(plan) }) else { return Ok(None) };
-    Ok(stage.open(ctx, stage.all_rows(), &Scope::default()).await?.map(|_| stage.name()))
+    let Some(shuffled) = (if is_reduced { ShuffledPlan::of(plan) } else { ShuffledPlan::for_all_rows(plan) }) else {
+        return Ok(None);
+    };
+    Ok(shuffled.open(ctx, shuffled.all_rows(), &Scope::default()).await?.map(|_| shuffled.name()))
 }
 
 /// The first step of `plan` that the ranges of its input would do.

@@ -43,7 +43,7 @@ use self::approximate_limit::ApproximateLimit;
 pub use self::fragments::{ScanFragment, fragments};
 pub use self::pipeline::PieceWorker;
 use self::pipeline::Pipelined;
-use self::shuffle::{Adaptive, Stage};
+use self::shuffle::{Adaptive, ShuffledPlan};
 use crate::plan_ref::node_part;
 use crate::scan::{Scan, WatchedScan};
 use crate::stepping::Step;
@@ -65,8 +65,8 @@ pub fn open_for(plan: &PlanRef, scope: &Scope, demand: &Demand) -> SqlResult<Box
         false => operator,
     };
     let operator = scope.measured(plan, operator);
-    Ok(match Stage::for_all_rows(plan) {
-        Some(stage) => Box::new(Adaptive::new(stage, operator, scope, demand)),
+    Ok(match ShuffledPlan::for_all_rows(plan) {
+        Some(shuffled) => Box::new(Adaptive::new(shuffled, operator, scope, demand)),
         None => operator,
     })
 }

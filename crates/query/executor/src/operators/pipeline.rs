@@ -28,7 +28,7 @@ mod proto {
 
 use std::sync::Arc;
 
-use columnar::{KeyFilter, Stage, TopN};
+use columnar::{KeyFilter, TopN, Transform};
 use env::FastPath;
 use functions::{Expr, SortKey};
 use planner::plan::{Node, Plan, Scan};
@@ -173,7 +173,7 @@ impl Target {
             return Ok(None);
         };
         let columns = input.fields.iter().enumerate().map(|(index, field)| Expr::Column { index, ty: field.ty });
-        pipeline.push(Stage::Project(columns.chain(key_exprs).collect()));
+        pipeline.push(Transform::Project(columns.chain(key_exprs).collect()));
         let of_column =
             |(key, index): (&SortKey, usize)| SortKey { expr: Expr::Column { index, ty: key.expr.ty() }, ..*key };
         let keys: Arc<[SortKey]> = keys.iter().zip(width..).map(of_column).collect();

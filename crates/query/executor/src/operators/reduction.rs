@@ -10,7 +10,7 @@ use types::SqlType;
 
 use super::pipeline;
 use super::project::{Project, input_column};
-use super::shuffle::Stage;
+use super::shuffle::ShuffledPlan;
 use crate::operator::KeyFilters;
 use crate::plan_ref::node_part;
 use crate::profile::Recorder;
@@ -51,14 +51,14 @@ fn source_of_groups(ctx: &Context, plan: &PlanRef) -> Option<Source> {
         || ctx.fast_paths().are_eager()
         || plan.rows <= input.rows / 2.0 && (*ordered || plan.rows <= GROUPS_MAX);
     let source = Source::of(ctx, plan.input(0)).filter(|_| shrinks && aggregates.iter().all(has_partial_form))?;
-    (!*ordered || source.stage.is_none()).then_some(source)
+    (!*ordered || source.shuffled.is_none()).then_some(source)
 }
 
 /// Whether the first step of an aggregate is better done here than by a pipeline: it saves sending rows between nodes, or its
 /// result is too small for the merge to matter. But only a pipeline uses the followers of a range.
 pub fn is_best_for_groups(ctx: &Context, plan: &PlanRef) -> bool {
-    source_of_groups(ctx, plan).filter(|source| !source.is_spread(ctx)).is_some_and(|source| match source.stage {
-        Some(stage) => stage.is_shuffled(ctx),
+    source_of_groups(ctx, plan).filter(|source| !source.is_spread(ctx)).is_some_and(|source| match source.shuffled {
+        Some(shuffled) => shuffled.is_shuffled(ctx),
         None => plan.rows <= FEW_TUPLES as f64 || !ctx.txn().reads().is_on_single_node(),
     })
 }
@@ -66,7 +66,7 @@ pub fn is_best_for_groups(ctx: &Context, plan: &PlanRef) -> bool {
 /// The same for a top-n of `input`.
 pub fn is_best_for_first_rows(ctx: &Context, input: &PlanRef) -> bool {
     let source = Source::of(ctx, input.clone()).filter(|source| !source.is_spread(ctx));
-    source.is_some_and(|source| source.stage.is_none_or(|stage| stage.is_shuffled(ctx)))
+    source.is_some_and(|source| source.shuffled.is_none_or(|shuffled| shuffled.is_shuffled(ctx)))
 }
 
 /// The number of groups of such a key is unknown, but even a group for each row is smaller than the documents.
@@ -94,10 +94,10 @@ pub async fn first_rows(
     })
 }
 
-/// A large scan or a stage, and the projection above it if there is one.
+/// A large scan or a shuffled plan, and the projection above it if there is one.
 struct Source {
     plan: PlanRef,
-    stage: Option<Stage>,
+    shuffled: Option<ShuffledPlan>,
     projection: Option<PlanRef<Vec<Expr>>>,
 }
 
@@ -107,8 +107,8 @@ impl Source {
         let below = if let Node::Project { input, .. } = &plan.node { Some(&**input) } else { None };
         let is_large_scan = matches!(&below.unwrap_or(&*plan).node, Node::Scan(scan) if ctx.is_large(scan));
         let source = if below.is_some() { plan.input(0) } else { plan.clone() };
-        let stage = Stage::of(&source);
-        if !is_large_scan && stage.is_none() {
+        let shuffled = ShuffledPlan::of(&source);
+        if !is_large_scan && shuffled.is_none() {
             return None;
         }
         let projection = plan.try_map(|plan| match &plan.node {
@@ -117,7 +117,7 @@ impl Source {
         });
         let is_harmless = |expr: &Expr| !is_volatile(expr) && !expr.calls_routine();
         let may_skip = projection.as_ref().is_none_or(|exprs| exprs.iter().all(is_harmless));
-        may_skip.then_some(Source { plan: source, stage, projection })
+        may_skip.then_some(Source { plan: source, shuffled, projection })
     }
 
     fn is_spread(&self, ctx: &Context) -> bool {
@@ -142,8 +142,12 @@ impl Source {
             }
             key_filters.retain_mut(|(column, _)| input_column(exprs, *column).map(|below| *column = below).is_some());
         }
-        if let Some(stage) = &self.stage {
-            return if key_filters.is_empty() { Box::pin(stage.open(ctx, reduction, scope)).await } else { Ok(None) };
+        if let Some(shuffled) = &self.shuffled {
+            return if key_filters.is_empty() {
+                Box::pin(shuffled.open(ctx, reduction, scope)).await
+            } else {
+                Ok(None)
+            };
         }
         let node = node_part!(self.plan, Node::Scan(scan) => scan);
         let wanted =

@@ -16,7 +16,7 @@ mod adaptive;
 mod gather;
 mod host;
 mod partitions;
-mod stage;
+mod plan;
 mod task;
 mod workers;
 
@@ -33,7 +33,7 @@ use tokio::sync::mpsc;
 use types::stored::Malformed;
 
 pub(super) use self::adaptive::Adaptive;
-pub(super) use self::stage::Stage;
+pub(super) use self::plan::ShuffledPlan;
 pub use self::workers::Workers;
 
 /// The node of the statement, which runs one partition and repeats those that fail elsewhere.

@@ -89,8 +89,8 @@ pub fn rotated(mut point: Vec<f32>) -> Vec<f32> {
             butterfly(&mut point);
         }
         let part = if round.is_multiple_of(2) { &mut point[..block] } else { &mut point[width - block..] };
-        for stage in 1..=block.ilog2() {
-            part.chunks_exact_mut(1 << stage).for_each(butterfly);
+        for round in 1..=block.ilog2() {
+            part.chunks_exact_mut(1 << round).for_each(butterfly);
         }
     }
     point

@@ -15,17 +15,17 @@ use super::encoded::{Encoded, EncodedEntry, Extent};
 use super::latest;
 use super::plan::WritePlan;
 use super::row_ids::{checks_row_ids, row_id};
-use super::stages::{Stage, Stages};
+use super::steps::{WriteStep, WriteSteps};
 use super::writer::Writer;
 use crate::batch::COMPUTED_BYTES;
 use crate::large_values::ValueWriter;
 use crate::{Batch, Context, may_wait};
 
-/// The direct path for a batch of this many rows of a statement that needs `stages`.
-pub(super) fn path(ctx: &Context, node: &Modify, stages: Stages, mut rows: usize) -> Option<FastPath> {
+/// The direct path for a batch of this many rows of a statement that needs `steps`.
+pub(super) fn path(ctx: &Context, node: &Modify, steps: WriteSteps, mut rows: usize) -> Option<FastPath> {
     let path = match node.operation {
         Operation::Insert(_) | Operation::Load => FastPath::DirectInsert,
-        Operation::Delete if stages.has_any(Stage::UniqueEntries) => {
+        Operation::Delete if steps.has_any(WriteStep::UniqueEntries) => {
             rows = rows.max(ctx.txn().locks().count());
             FastPath::UnlockedDelete
         }
@@ -33,27 +33,27 @@ pub(super) fn path(ctx: &Context, node: &Modify, stages: Stages, mut rows: usize
         Operation::BuildIndex(_) => FastPath::DirectIndexBuild,
         Operation::Update(_) | Operation::Merge(_) => return None,
     };
-    (ctx.fast_paths().allow(path, rows) && stages.permit(path)).then_some(path)
+    (ctx.fast_paths().allow(path, rows) && steps.permit(path)).then_some(path)
 }
 
 /// Whether the transaction consists of the insertion of one row, with no check but uniqueness after its statement.
 ///
 /// Until the commit a duplicate hides the committed row, which may grant access. So RETURNING must be unable to read tables.
 /// A deferred violation would be reported in place of a duplicate, which matters only if the client gets the error.
-pub(super) fn may_check_at_commit(ctx: &Context, node: &Modify, stages: Stages) -> bool {
-    let stages = stages - Stage::IndirectReferences.when(ctx.shared.discards_errors);
+pub(super) fn may_check_at_commit(ctx: &Context, node: &Modify, steps: WriteSteps) -> bool {
+    let steps = steps - WriteStep::IndirectReferences.when(ctx.shared.discards_errors);
     ctx.shared.autocommit
         && matches!((&node.operation, &node.input.node), (Operation::Insert(_), Node::Values { rows }) if rows.len() == 1)
-        && stages.permit(FastPath::CheckAtCommit)
+        && steps.permit(FastPath::CheckAtCommit)
         && !node.returning.iter().any(may_wait)
         && ctx.fast_paths().is_enabled(FastPath::CheckAtCommit)
 }
 
-/// The path that the node's stages and its estimated rows permit, for EXPLAIN.
+/// The path that the node's steps and its estimated rows permit, for EXPLAIN.
 pub fn expected_path(ctx: &Context, node: &Modify) -> SqlResult<Option<FastPath>> {
-    let stages = WritePlan::of(ctx, &node.table)?.stages.for_statement(node);
-    let at_commit = may_check_at_commit(ctx, node, stages).then_some(FastPath::CheckAtCommit);
-    Ok(at_commit.or_else(|| path(ctx, node, stages, node.input.rows.ceil() as usize)))
+    let steps = WritePlan::of(ctx, &node.table)?.steps.for_statement(node);
+    let at_commit = may_check_at_commit(ctx, node, steps).then_some(FastPath::CheckAtCommit);
+    Ok(at_commit.or_else(|| path(ctx, node, steps, node.input.rows.ceil() as usize)))
 }
 
 /// Writes a batch of locked, distinct input rows. Returns them, without an effect, if they need the whole pipeline.
@@ -177,7 +177,7 @@ impl EncodedRows {
                 return Err(plan.indexes[index].duplicate(ctx, &row).await);
             }
         }
-        if is_insert && plan.stages.has_any(Stage::Published) {
+        if is_insert && plan.steps.has_any(WriteStep::Published) {
             txn.reserve_positions(count);
         }
         match only_index {
@@ -196,7 +196,7 @@ async fn try_delete(ctx: &Context, plan: &WritePlan, rows: Batch) -> SqlResult<O
         for row in rows.iter() {
             keys.push(bytes.add_key(index.format(), row)?);
         }
-        if !index.stages.has_any(Stage::UniqueEntries) {
+        if !index.steps.has_any(WriteStep::UniqueEntries) {
             continue;
         }
         let unique = keys[first..].iter().zip(rows.iter()).filter(|(_, row)| index.format().identifies(row));

@@ -21,7 +21,7 @@ use super::named_key::{key_names, unique_violation};
 use super::plan::Exclusion;
 use super::plan::{IndexPlan, position_of};
 use super::planning::evaluable;
-use super::stages::{Stage, Stages};
+use super::steps::{WriteStep, WriteSteps};
 use crate::row_format::{IndexFormat, TableFormat};
 use crate::vector_index::VectorFormat;
 use crate::{Context, may_wait};
@@ -45,10 +45,13 @@ impl IndexPlan {
         let (table, descriptor) = (&format.table, &format.table.indexes[number]);
         let used = descriptor.used_columns().into_iter().map(|column| position_of(table, column));
         let primary_key = format.primary().key.iter().map(|(_, position)| Ok(*position));
-        let stages = Stages::of_index(table, descriptor);
+        let steps = WriteSteps::of_index(table, descriptor);
         let exclusion = Exclusion::of(descriptor, &format.indexes[number])?;
-        debug_assert_eq!(stages.has_any(Stage::Exclusion), exclusion.is_some());
-        debug_assert_eq!(stages.has_any(Stage::PrimaryKey | Stage::UniqueEntries), format.indexes[number].unique);
+        debug_assert_eq!(steps.has_any(WriteStep::Exclusion), exclusion.is_some());
+        debug_assert_eq!(
+            steps.has_any(WriteStep::PrimaryKey | WriteStep::UniqueEntries),
+            format.indexes[number].unique
+        );
         let predicate = descriptor.predicate.as_ref().map(|stored| evaluable(ctx, table, stored)).transpose()?;
         let expressions: Vec<Expr> =
             descriptor.expressions.iter().map(|stored| evaluable(ctx, table, stored)).collect::<SqlResult<_>>()?;
@@ -64,7 +67,7 @@ impl IndexPlan {
             inverted: inverted_classes(table, descriptor),
             vector: VectorFormat::of(format, descriptor).map(Box::new),
             exclusion,
-            stages,
+            steps,
         })
     }
 
@@ -86,7 +89,7 @@ impl IndexPlan {
 
     /// Whether an entry can be encoded from the table row itself.
     pub(super) fn is_plain(&self) -> bool {
-        !self.stages.has_any(Stage::ComputedEntries)
+        !self.steps.has_any(WriteStep::ComputedEntries)
     }
 
     /// Whether the values that an error shows can be decoded from a key.

@@ -4,7 +4,7 @@
 //! triggers, computes generated columns and checks constraints, all as the table's [`plan`] says. [`store`] checks
 //! uniqueness for a whole batch and buffers its index entries in the transaction. Foreign keys and AFTER triggers wait in
 //! the [`after`] queue until the statement ends, or in [`deferred`] until the transaction does.
-//! A fast path may skip a part of this if the write needs none of those [`stages`].
+//! A fast path may skip a part of this if the write needs none of those [`steps`].
 //!
 //! ```text
 //!   each row         partition ──► BEFORE triggers ──► generated columns ──► constraints
@@ -57,7 +57,7 @@ mod queued_rows;
 mod rewrite;
 mod row_ids;
 mod row_order;
-mod stages;
+mod steps;
 mod store;
 mod subplans;
 mod target;

@@ -31,7 +31,7 @@ use super::policy::Policies;
 use super::row_order::{
     has_volatile_input, observes_sequences, returns_single_rows, runs_statements_between_rows, statement_observes_input,
 };
-use super::stages::{Stage, Stages};
+use super::steps::{WriteStep, WriteSteps};
 use super::store::StoreOptions;
 use super::subplans::Subplans;
 use super::target::{Input, InputRow, add_rows, chosen};
@@ -126,7 +126,7 @@ impl Modify {
             modification.start(ctx).await?;
             modification.is_last_write = !self.input_runs_statements
                 && !self.subplans.scope.writes.is_shared()
-                && direct::may_check_at_commit(ctx, &self.node, modification.stages);
+                && direct::may_check_at_commit(ctx, &self.node, modification.steps);
             if self.input_runs_statements && !modification.batches_counter || modification.observes_input {
                 self.demand.set(1);
             }
@@ -190,17 +190,17 @@ pub struct Modification {
     assignments: Specialised<Assignment>,
     /// For all expressions of the node.
     evaluator: Evaluator,
-    /// The stages of a run that does not batch a counter.
-    compiled_stages: Stages,
+    /// The steps of a run that does not batch a counter.
+    compiled_steps: WriteSteps,
     /// The table has statement-level triggers or transition tables.
     has_statement_events: bool,
     /// The node has a [`Counter`], and drives no data-modifying CTE.
     has_counter: bool,
-    /// The stages of a row could see the side effects of computing later rows, for example through `currval`.
+    /// The steps of a row could see the side effects of computing later rows, for example through `currval`.
     observes_input: bool,
     may_repeat_rows: bool,
 
-    stages: Stages,
+    steps: WriteSteps,
     is_last_write: bool,
     /// The only calls of `set_config` are those of a [`Counter`], and they may run ahead of the writes.
     batches_counter: bool,
@@ -231,7 +231,8 @@ impl Modification {
             && node.returning.iter().any(observes_sequences);
         // A subquery of DO UPDATE can make a data-modifying CTE run, which must find the earlier rows stored.
         let drives_writes = node.inputs().skip(1).any(|subplan| subplans.scope.drives_writes(subplan));
-        let stages = root.stages.for_statement(&node) | Stage::NestedStatements.when(observes_updates || drives_writes);
+        let steps =
+            root.steps.for_statement(&node) | WriteStep::NestedStatements.when(observes_updates || drives_writes);
         let is_load = matches!(node.operation, Operation::Load | Operation::BuildIndex(_));
         let policies = Policies::of(&node, &subplans);
         let writer =
@@ -248,7 +249,7 @@ impl Modification {
             queue: QueueHandle::of(&subplans.scope.writes),
             assignments: Specialised::new(assignments),
             evaluator: if waits { Evaluator::Asynchronous } else { Evaluator::Synchronous },
-            compiled_stages: stages,
+            compiled_steps: steps,
             has_statement_events: node.table.triggers.iter().any(needs_statement),
             has_counter: !drives_writes && Counter::of(&node).is_some(),
             observes_input: false,
@@ -256,7 +257,7 @@ impl Modification {
             node,
             subplans,
             writer,
-            stages,
+            steps,
             is_last_write: false,
             batches_counter: false,
             rows: VecDeque::new(),
@@ -281,7 +282,7 @@ impl Modification {
         self.batches_counter = self.has_counter
             && may_batch_counter(ctx, &self.node, &self.writer.root)
             && ctx.fast_paths().take(FastPath::BatchedCounter);
-        self.stages = self.compiled_stages - Stage::NestedStatements.when(self.batches_counter);
+        self.steps = self.compiled_steps - WriteStep::NestedStatements.when(self.batches_counter);
         Ok(())
     }
 
@@ -323,7 +324,7 @@ impl Modification {
         !self.batches_counter && runs_statements_between_rows(&self.node) || self.observes_input
     }
 
-    /// Whether a stage can tell how far the input has been computed.
+    /// Whether a step can tell how far the input has been computed.
     fn has_observer(&self, ctx: &Context) -> bool {
         let root = &self.writer.root;
         let mut conditions = root.checks.iter().map(|check| &check.condition).chain(root.triggers.0.iter().flatten());
@@ -409,7 +410,7 @@ impl Modification {
                     let advanced = ctx.advanced().await?.ok_or(error)?;
                     self.writer.root = WritePlan::by_oid(&advanced, self.node.table.oid)?;
                     self.writer.snapshot = advanced.snapshot();
-                    self.stages = self.stages | self.writer.root.stages;
+                    self.steps = self.steps | self.writer.root.steps;
                     // A new partition may take some of the earlier rows.
                     (self.advanced, next) = (Some(advanced), 0);
                 }
@@ -421,7 +422,7 @@ impl Modification {
 
     /// Returns the rows if they need the whole pipeline.
     async fn write_directly(&mut self, ctx: &Context, rows: Batch) -> SqlResult<Option<Batch>> {
-        let Some(path) = direct::path(ctx, &self.node, self.stages, rows.len()) else { return Ok(Some(rows)) };
+        let Some(path) = direct::path(ctx, &self.node, self.steps, rows.len()) else { return Ok(Some(rows)) };
         let count = rows.len() as u64;
         let declined = Box::pin(direct::try_write(ctx, &self.node, &self.writer, rows)).await?;
         if declined.is_none() {
@@ -454,7 +455,7 @@ impl Modification {
     }
 
     fn is_row_at_a_time(&self) -> bool {
-        self.stages.has_any(Stage::NestedStatements)
+        self.steps.has_any(WriteStep::NestedStatements)
     }
 
     /// Writes the next `count` input rows, and appends their RETURNING rows to `returned`.
@@ -571,7 +572,7 @@ impl Modification {
         Ok(())
     }
 
-    /// Turns at least one of the next `count` input rows into changes, and takes those through the stages before storage.
+    /// Turns at least one of the next `count` input rows into changes, and takes those through the steps before storage.
     async fn prepare(&mut self, ctx: &Context, count: usize) -> SqlResult<()> {
         if let (Operation::Merge(actions), Some(policies)) = (&self.node.operation, &self.writer.policies) {
             Box::pin(self.check_merge_targets(ctx, policies, actions, count)).await?;

@@ -1,6 +1,6 @@
 //! Write plans: everything that writing to one table involves, resolved from its descriptor.
 //!
-//! A plan is plain data, which the context of a statement caches. `planning.rs` builds it, and the file of each stage
+//! A plan is plain data, which the context of a statement caches. `planning.rs` builds it, and the file of each step
 //! interprets its own part.
 
 use std::collections::BTreeMap;
@@ -15,7 +15,7 @@ use sqlstate::{SqlError, SqlResult};
 use types::{Datum, Oid, SqlType};
 
 use super::column_mask::ColumnMask;
-use super::stages::{Stage, Stages};
+use super::steps::{WriteStep, WriteSteps};
 use crate::row_format::TableFormat;
 use crate::vector_index::VectorFormat;
 
@@ -51,7 +51,7 @@ pub(crate) struct WritePlan {
     pub(super) parent: Option<ParentLink>,
     /// For each member of a hierarchy, the positions that the visible columns have in its row.
     pub(super) members: BTreeMap<Oid, Vec<usize>>,
-    pub(super) stages: Stages,
+    pub(super) steps: WriteSteps,
     /// Whether publications allow updates, and deletes.
     pub(super) replica_identity: [SqlResult<()>; 2],
     /// Resolved on first use, because that needs the formats of other tables.
@@ -117,7 +117,7 @@ impl WritePlan {
 
     /// A trigger or function may run statements before a row is stored, and they must see the rows stored before it.
     pub(super) fn is_row_at_a_time(&self) -> bool {
-        self.stages.has_any(Stage::NestedStatements)
+        self.steps.has_any(WriteStep::NestedStatements)
     }
 
     /// Panics for a view or a partitioned table.
@@ -164,7 +164,7 @@ pub(crate) struct IndexPlan {
     pub(super) table: Arc<TableFormat>,
     /// The index's position in the table's descriptor and format.
     pub(super) number: usize,
-    pub(super) stages: Stages,
+    pub(super) steps: WriteSteps,
     /// The columns that its entries depend on, including the primary key.
     pub(super) columns: Vec<usize>,
     /// The same columns.

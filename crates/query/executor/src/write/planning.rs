@@ -16,7 +16,7 @@ use super::plan::IndexPlan;
 use super::plan::Triggers;
 use super::plan::{Check, WritePlan, missing, position_of};
 use super::plan::{ParentLink, Partitioning, RewritePlan};
-use super::stages::{Stage, Stages};
+use super::steps::{WriteStep, WriteSteps};
 use crate::Context;
 
 /// The keys under which the catalog keeps facts about all partitions of a table.
@@ -85,7 +85,8 @@ impl WritePlan {
                 }),
             parent: table.partition_of.map(|parent| ParentLink::of(ctx, table, parent)).transpose()?,
             members: positions_in_members(&ctx.shared.catalog, table)?,
-            stages: Stages::of_table(&ctx.shared.catalog, table) | Stage::NestedStatements.when(is_row_at_a_time),
+            steps: WriteSteps::of_table(&ctx.shared.catalog, table)
+                | WriteStep::NestedStatements.when(is_row_at_a_time),
             replica_identity: [PublishedAction::Update, PublishedAction::Delete]
                 .map(|action| ctx.shared.catalog.check_replica_identity(table, action)),
             foreign_keys: OnceLock::new(),
@@ -128,7 +129,7 @@ impl WritePlan {
 /// Whether a trigger or a condition of the table may run statements between two rows.
 fn runs_statements(catalog: &Catalog, table: &Table) -> bool {
     // The result is cached, so an interrupted test must return the value that is always safe.
-    table.triggers.iter().any(|trigger| Stages::of_trigger(trigger).has_any(Stage::NestedStatements))
+    table.triggers.iter().any(|trigger| WriteSteps::of_trigger(trigger).has_any(WriteStep::NestedStatements))
         || conditions(table)
             .any(|stored| evaluable_in(catalog, table, stored).ok().is_none_or(|expr| may_run_statements(&expr)))
 }
@@ -176,8 +177,9 @@ fn resolve_once(
 fn key_columns(table: &Table, indexes: &[IndexPlan]) -> SqlResult<ColumnMask> {
     let referencing = table.foreign_keys.iter().flat_map(|key| &key.columns).map(|id| position_of(table, *id));
     let referencing = ColumnMask::of(referencing.collect::<SqlResult<Vec<_>>>()?);
-    let keys =
-        indexes.iter().filter(|it| it.stages.has_any(Stage::PrimaryKey | Stage::UniqueEntries | Stage::Exclusion));
+    let keys = indexes
+        .iter()
+        .filter(|it| it.steps.has_any(WriteStep::PrimaryKey | WriteStep::UniqueEntries | WriteStep::Exclusion));
     Ok(keys.fold(referencing, |mask, index| mask | index.mask))
 }
 

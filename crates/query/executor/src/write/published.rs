@@ -1,4 +1,4 @@
-//! The stage of published tables: it writes the [`change_notes`] of a batch. Most batches have none.
+//! The step of published tables: it writes the [`change_notes`] of a batch. Most batches have none.
 
 use std::sync::atomic::Ordering;
 
@@ -6,13 +6,13 @@ use sqlstate::SqlResult;
 use txn::CommandId;
 
 use super::change::{Change, differ};
-use super::stages::Stage;
+use super::steps::WriteStep;
 use crate::Context;
 use crate::change_notes::{self, DeletedRow, InterimRow, KeyChange, KeyChanges, Kind};
 
 /// Call it before the changes are stored.
 pub(super) fn note_changes(ctx: &Context, changes: &[Change]) -> SqlResult<()> {
-    let published = || changes.iter().filter(|change| change.plan.stages.has_any(Stage::Published));
+    let published = || changes.iter().filter(|change| change.plan.steps.has_any(WriteStep::Published));
     let Some(first) = published().next() else { return Ok(()) };
     let txn = ctx.txn();
     // An update may be sent as two messages.

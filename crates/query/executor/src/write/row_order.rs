@@ -1,7 +1,7 @@
 //! Whether a statement can tell that its rows are computed and written in batches.
 //!
 //! The input of an INSERT is computed one row at a time if it calls a volatile user function, or if it is volatile and
-//! a later stage could notice. A data-modifying CTE returns each row before it writes the next if its statement calls
+//! a later step could notice. A data-modifying CTE returns each row before it writes the next if its statement calls
 //! such a function, `currval` or `lastval`.
 
 use functions::Expr;
@@ -21,7 +21,7 @@ pub(super) fn returns_single_rows(node: &plan::Modify, subplans: &Subplans) -> b
     subplans.scope.returns_single_rows && !node.returning.is_empty()
 }
 
-/// Whether computing the input has effects that a later stage could notice.
+/// Whether computing the input has effects that a later step could notice.
 pub(super) fn has_volatile_input(node: &plan::Modify) -> bool {
     match node.operation {
         Operation::Insert(_) => node.input.any_expr(is_volatile),

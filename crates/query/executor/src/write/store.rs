@@ -22,7 +22,7 @@ use super::latest::{self, CLAIM, FEW_KEYS, row_lock};
 use super::named_key::NamedKey;
 use super::plan::IndexPlan;
 use super::row_ids::checks_row_ids;
-use super::stages::Stage;
+use super::steps::WriteStep;
 use crate::Context;
 use crate::large_values::{OldRow, ValueWriter};
 
@@ -201,7 +201,7 @@ pub(super) fn check_unmodified(ctx: &Context, snapshot: Snapshot, change: &Chang
 }
 
 fn may_wait_for_entries(change: &Change) -> bool {
-    change.plan.stages.has_any(Stage::ComputedEntries) && change.plan.indexes.iter().any(|index| index.may_wait)
+    change.plan.steps.has_any(WriteStep::ComputedEntries) && change.plan.indexes.iter().any(|index| index.may_wait)
 }
 
 /// The index rows for the affected indexes whose expressions may wait, in the order of the changes and then of the indexes.

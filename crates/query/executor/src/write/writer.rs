@@ -1,4 +1,4 @@
-//! The stages that each change passes through, in PostgreSQL's order.
+//! The steps that each change passes through, in PostgreSQL's order.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use super::plan::WritePlan;
 use super::policy::Policies;
 use super::published::note_changes;
 use super::row_ids::assign_row_id;
-use super::stages::Stage;
+use super::steps::WriteStep;
 use super::store::{StoreOptions, Writes, check_unmodified, has_nested_commands, store};
 use super::trigger::Firing;
 use crate::Context;
@@ -54,11 +54,11 @@ impl Writer {
         Writer { root, snapshot, assigned: names, is_load: false, policies: None, touched, writes: Writes::default() }
     }
 
-    /// Takes a change through the stages before storage, and appends the result to `prepared`: nothing if a trigger skips
+    /// Takes a change through the steps before storage, and appends the result to `prepared`: nothing if a trigger skips
     /// the row, and two changes if the row moves to another partition.
     pub async fn prepare(&self, ctx: &Context, mut change: Change, prepared: &mut Vec<Change>) -> SqlResult<()> {
         ctx.step().await?;
-        // The rare stages are boxed, to keep the futures of ordinary writes small.
+        // The rare steps are boxed, to keep the futures of ordinary writes small.
         if change.plan.partitioning.is_some() {
             Box::pin(self.route(ctx, &mut change)).await?;
         } else if change.plan.table.is_hierarchy() {
@@ -232,7 +232,7 @@ impl Writer {
         }
         for changes in changes.chunk_by(|a, b| Arc::ptr_eq(&a.plan, &b.plan)) {
             let plan = &changes[0].plan;
-            if plan.stages.has_any(Stage::Exclusion) {
+            if plan.steps.has_any(WriteStep::Exclusion) {
                 Box::pin(self.check_exclusions(ctx, changes, queue)).await?;
             }
             let table = &plan.table;
@@ -249,9 +249,9 @@ impl Writer {
             {
                 Box::pin(unplanned::check(ctx, catalog, changes)).await?;
             }
-            let has_keys = plan.stages.has_any(Stage::References | Stage::Referenced)
+            let has_keys = plan.steps.has_any(WriteStep::References | WriteStep::Referenced)
                 && changes.iter().any(|change| change.touched.may_overlap(plan.key_columns));
-            let has_triggers = (plan.stages | self.root.stages).has_any(Stage::AfterTriggers);
+            let has_triggers = (plan.steps | self.root.steps).has_any(WriteStep::AfterTriggers);
             if !self.is_load && (has_keys || has_triggers) {
                 queue.record_keys(ctx, self.snapshot.command, changes)?;
                 if queue.foreign_keys.has_many_references() {
@@ -306,7 +306,7 @@ impl Writer {
     }
 }
 
-/// The stage of publications, which precedes storage.
+/// The step of publications, which precedes storage.
 #[inline]
 fn publish(ctx: &Context, changes: &[Change]) -> SqlResult<()> {
     changes.iter().try_for_each(|change| change.plan.check_replica_identity(change.event()))?;

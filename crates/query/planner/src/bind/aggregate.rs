@@ -20,9 +20,9 @@ use super::lookup::QualifiedName;
 use super::ordered_set::is_ordered_set;
 use super::ordering::sorted_by_bytes;
 use super::pending::{aggregate_exprs, same_value};
+use super::phase::{any_column, children, has_subquery};
 use super::placeholder::Placeholder;
 use super::scope::Clause;
-use super::stage::{any_column, children, has_subquery};
 use super::subquery::PendingSubquery;
 use crate::plan::expression::is_volatile;
 

@@ -9,9 +9,9 @@ use types::{Datum, Definitions, SqlType, Volatility};
 
 use super::domain::has_domain;
 use super::from::system_field;
+use super::phase::{new_field, substitute};
 use super::polymorphic::remove_unchecked_domain;
 use super::scope::{Clause, Column, Relation, Scope};
-use super::stage::{new_field, substitute};
 use super::{Binder, Environment};
 
 /// What an expression defines, and which columns it can refer to.

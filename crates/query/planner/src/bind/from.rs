@@ -12,8 +12,8 @@ use types::casts::CastContext;
 
 use super::join::cross_join;
 use super::lookup::{PG_CATALOG, QualifiedName, dotted};
+use super::phase::any_column;
 use super::scope::{Clause, Column, Level, Relation, Scope};
-use super::stage::any_column;
 use super::{Binder, literal};
 use crate::optimise::logical::ColumnSet;
 use crate::plan::{Field, JoinKind, Node, Plan, SampleMethod, Scan, TableSample};

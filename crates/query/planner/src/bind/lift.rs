@@ -13,8 +13,8 @@ use smallvec::SmallVec;
 use syntax::ast::{self, ExprKind};
 use types::{Datum, EvalContext, SqlType};
 
+use super::phase::any_column;
 use super::scope::Clause;
-use super::stage::any_column;
 use super::{Binder, literal};
 use crate::plan::expression::is_row_free;
 

@@ -13,10 +13,10 @@
 //! FROM ─ WHERE ─ Aggregate ─ HAVING ─ Window ─ select list ─ DISTINCT ─ ORDER BY ─ LIMIT
 //! ```
 //!
-//! The expressions of all clauses are first bound over the columns of FROM. A value that a later stage computes (an
+//! The expressions of all clauses are first bound over the columns of FROM. A value that a later phase computes (an
 //! aggregate, a window function, a subquery, a set-returning function) is represented by a placeholder column
-//! ([`placeholder`]). Each stage then adds its operator to the plan and replaces its placeholders, and any grouped
-//! expressions, by the operator's output columns ([`stage`]).
+//! ([`placeholder`]). Each phase then adds its operator to the plan and replaces its placeholders, and any grouped
+//! expressions, by the operator's output columns ([`phase`]).
 //!
 //! A column of an enclosing query becomes a parameter slot, which the `Apply` over that query's rows fills.
 
@@ -57,6 +57,7 @@ mod operator;
 mod ordered_set;
 mod ordering;
 mod pending;
+mod phase;
 mod placeholder;
 mod policy;
 mod polymorphic;
@@ -72,7 +73,6 @@ mod select;
 mod sets;
 mod shape;
 mod slots;
-mod stage;
 mod standalone;
 mod state;
 mod stored;

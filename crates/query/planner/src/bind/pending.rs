@@ -1,7 +1,7 @@
-//! Aggregates, window calls, subqueries and set-returning calls that wait for their stage of a SELECT.
+//! Aggregates, window calls, subqueries and set-returning calls that wait for their phase of a SELECT.
 //!
 //! A call that is written twice gets one placeholder, so that ORDER BY, DISTINCT ON and GROUP BY can match it with the
-//! select list. Equal subqueries get separate placeholders, because they may run at different stages; [`same_value`]
+//! select list. Equal subqueries get separate placeholders, because they may run at different phases; [`same_value`]
 //! matches them.
 
 use std::collections::BTreeMap;
@@ -9,9 +9,9 @@ use std::fmt::Debug;
 
 use functions::{Aggregate, Expr};
 
+use super::phase::any_column;
 use super::placeholder::Placeholder;
 use super::scope::Clause;
-use super::stage::any_column;
 use super::subquery::PendingSubquery;
 use crate::plan::expression::{is_volatile, map_columns};
 use crate::plan::{FrameBound, SetCall, WindowCall, WindowFunction};

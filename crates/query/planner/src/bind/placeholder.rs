@@ -1,7 +1,7 @@
-//! Placeholder columns, for values that a later stage of a SELECT computes.
+//! Placeholder columns, for values that a later phase of a SELECT computes.
 //!
 //! A placeholder is a column whose index is at least [`FIRST`]: the high bits hold its kind and the low bits a counter.
-//! Each stage replaces its own placeholders, so a finished plan has none.
+//! Each phase replaces its own placeholders, so a finished plan has none.
 
 use functions::Expr;
 use types::SqlType;

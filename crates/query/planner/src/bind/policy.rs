@@ -12,8 +12,8 @@ use syntax::ast;
 use types::Oid;
 
 use super::from::stored_fields;
+use super::phase::{Applied, apply_filter_subqueries};
 use super::scope::{Clause, Scope};
-use super::stage::{Applied, apply_filter_subqueries};
 use super::subquery::PendingSubquery;
 use super::{Binder, Environment, literal};
 use crate::plan::write::{CheckedRow, PolicyCheck, RowQuery};

@@ -9,9 +9,9 @@ use syntax::ast::{self, ExprKind, QueryBody, TableRef};
 use types::{Datum, SqlType};
 
 use super::columns::ColumnIds;
+use super::phase::new_field;
 use super::row::{anonymous_row, field_of};
 use super::scope::{Clause, Scope};
-use super::stage::new_field;
 use super::{Binder, literal};
 use crate::plan::expression::substitute;
 use crate::plan::{Field, Plan};

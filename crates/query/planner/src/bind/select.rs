@@ -1,4 +1,4 @@
-//! Binds one SELECT, stage by stage.
+//! Binds one SELECT, phase by phase.
 
 mod locking;
 mod postponed;
@@ -16,11 +16,11 @@ use super::cursor::TableKey;
 use super::grouping::Grouping;
 use super::ordering::sorted_by_bytes;
 use super::pending::{Pending, aggregate_exprs, same_value, window_exprs};
+use super::phase::{Applied, apply_filter_subqueries, apply_subqueries, has_subquery, substitute};
 use super::placeholder::Placeholder;
 use super::query::RowUse;
 use super::scope::{Clause, Level};
 use super::sets::{needs_sets, project_sets};
-use super::stage::{Applied, apply_filter_subqueries, apply_subqueries, has_subquery, substitute};
 use super::subquery::PendingSubquery;
 use super::target::BoundTarget;
 use super::upfront::Upfront;
@@ -134,7 +134,7 @@ impl Binder<'_> {
         let grouped = !select.group_by.is_empty() || has_aggregates || upper.having.is_some();
         locking::check(select, around.locking, grouped, &pending)?;
         let is_plain = !grouped && pending.windows.is_empty() && pending.sets.is_empty();
-        // As in PostgreSQL's `simplify_EXISTS_query`, the later stages are then checked but not evaluated.
+        // As in PostgreSQL's `simplify_EXISTS_query`, the later phases are then checked but not evaluated.
         let is_decided = row_use == RowUse::Existence
             && around.keeps_existence()
             && !pending.is_more_than_subqueries()
@@ -490,7 +490,7 @@ fn aggregated(plan: Plan, grouping: Grouping, upper: &mut Upper, pending: &mut P
     plan
 }
 
-/// Replaces the placeholders of one stage in the expressions of all later stages.
+/// Replaces the placeholders of one phase in the expressions of all later phases.
 fn replace_placeholders(upper: &mut Upper, pending: &mut Pending, column: impl Fn(Placeholder) -> Option<Expr>) {
     let mut replace = |expr: &mut Expr| substitute(expr, &mut |index| column(Placeholder::of(index)?));
     upper.exprs().for_each(&mut replace);

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use functions::Expr;
 
 use super::columns::ColumnIds;
+use super::phase::{Applied, apply_subqueries, substitute_typed};
 use super::placeholder::Placeholder;
-use super::stage::{Applied, apply_subqueries, substitute_typed};
 use super::subquery::PendingSubquery;
 use crate::plan::expression::{columns, map_columns};
 use crate::plan::{Field, Node, Plan, SetCall, SetExpr};

@@ -8,8 +8,8 @@ use sqlstate::SqlResult;
 use types::{Datum, Definitions, Oid, SqlType};
 
 use super::inline::Arguments;
+use super::phase::{Applied, apply_filter_subqueries};
 use super::row_trace::row_conversions;
-use super::stage::{Applied, apply_filter_subqueries};
 use super::view::parse_one;
 use super::{Binder, Environment};
 use crate::plan::Plan;

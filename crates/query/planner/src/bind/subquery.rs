@@ -1,4 +1,4 @@
-//! Subqueries in expressions. Each is a placeholder column until its stage adds an `Apply`.
+//! Subqueries in expressions. Each is a placeholder column until its phase adds an `Apply`.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -12,9 +12,9 @@ use super::comparison::Operand;
 use super::literal::is_untyped;
 use super::lookup::QualifiedName;
 use super::pending::same_value;
+use super::phase::has_subquery;
 use super::placeholder::Placeholder;
 use super::query::RowUse;
-use super::stage::has_subquery;
 use super::{Binder, literal};
 use crate::plan::expression::is_volatile;
 use crate::plan::{ApplyKind, Field, Node, Plan};

@@ -10,7 +10,7 @@
 use functions::Expr;
 
 use super::Binder;
-use super::stage::{Applied, apply_subqueries, has_subquery};
+use super::phase::{Applied, apply_subqueries, has_subquery};
 use super::subquery::PendingSubquery;
 use crate::plan::{Apply, ApplyKind, Node, Plan};
 

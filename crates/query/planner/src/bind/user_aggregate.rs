@@ -9,7 +9,7 @@ use syntax::ast;
 use types::{Collation, Datum, FunctionId, Oid, SqlType};
 
 use super::call::FunctionCall;
-use super::stage::has_subquery;
+use super::phase::has_subquery;
 use super::{Binder, literal};
 use crate::plan::expression::is_volatile;
 use crate::plan::{FrameBound, WindowFrame};

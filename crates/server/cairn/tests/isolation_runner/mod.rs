@@ -80,7 +80,7 @@ struct Tester {
 }
 
 /// The sessions while one permutation runs.
-struct Stage<'s> {
+struct Execution<'s> {
     spec: &'s Spec,
     control: Connection,
     sessions: Vec<Connection>,
@@ -122,37 +122,37 @@ impl Tester {
         let pids: Vec<String> =
             [&control].into_iter().chain(&sessions).map(|connection| connection.pid.to_string()).collect();
         let active = vec![None; sessions.len()];
-        let mut stage = Stage { spec, control, sessions, active, pids: pids.join(",") };
+        let mut execution = Execution { spec, control, sessions, active, pids: pids.join(",") };
         for order in spec.orders() {
-            self.run_permutation(&mut stage, &order).await?;
+            self.run_permutation(&mut execution, &order).await?;
         }
         Ok(())
     }
 
-    async fn run_permutation(&mut self, stage: &mut Stage<'_>, order: &[Entry]) -> Result<(), String> {
-        let spec = stage.spec;
+    async fn run_permutation(&mut self, execution: &mut Execution<'_>, order: &[Entry]) -> Result<(), String> {
+        let spec = execution.spec;
         self.out.push_str("\nstarting permutation:");
         for entry in order {
             write!(self.out, " {}", spec.step(entry.id).name).expect("text grows");
         }
         self.out.push('\n');
         for setup in &spec.setups {
-            let rows = stage.control.run(setup).await.map_err(|why| format!("setup failed: {why}"))?;
+            let rows = execution.control.run(setup).await.map_err(|why| format!("setup failed: {why}"))?;
             self.out.push_str(&rows);
         }
         for (at, session) in spec.sessions.iter().enumerate() {
             if let Some(setup) = &session.setup {
-                let done = stage.sessions[at].run(setup).await;
-                self.show_notices(stage, at);
+                let done = execution.sessions[at].run(setup).await;
+                self.show_notices(execution, at);
                 let rows = done.map_err(|why| format!("setup of session {} failed: {why}", session.name))?;
                 self.out.push_str(&rows);
             }
         }
-        self.run_steps(stage, order).await?;
+        self.run_steps(execution, order).await?;
         for (at, session) in spec.sessions.iter().enumerate() {
             if let Some(teardown) = &session.teardown {
-                let done = stage.sessions[at].run(teardown).await;
-                self.show_notices(stage, at);
+                let done = execution.sessions[at].run(teardown).await;
+                self.show_notices(execution, at);
                 match done {
                     Ok(rows) => self.out.push_str(&rows),
                     Err(why) => {
@@ -162,12 +162,12 @@ impl Tester {
             }
         }
         // Where PostgreSQL has failed a transaction and we have not, a spec leaves it open, with its locks.
-        for session in &stage.sessions {
+        for session in &execution.sessions {
             let _was_none = session.run("ROLLBACK").await;
             session.take_notices();
         }
         if let Some(teardown) = &spec.teardown {
-            match stage.control.run(teardown).await {
+            match execution.control.run(teardown).await {
                 Ok(rows) => self.out.push_str(&rows),
                 Err(why) => write!(self.out, "teardown failed: {why}").expect("text grows"),
             }
@@ -175,32 +175,32 @@ impl Tester {
         Ok(())
     }
 
-    async fn run_steps<'e>(&mut self, stage: &mut Stage<'_>, order: &'e [Entry]) -> Result<(), String> {
+    async fn run_steps<'e>(&mut self, execution: &mut Execution<'_>, order: &'e [Entry]) -> Result<(), String> {
         let mut waiting: Vec<Launched<'e>> = Vec::new();
         for entry in order {
             let session = entry.id.session;
             // A session that is still blocked on an earlier step is waited for.
-            while let Some(busy) = stage.active[session] {
+            while let Some(busy) = execution.active[session] {
                 let at =
                     waiting.iter().position(|step| step.entry.id == busy).expect("a busy session has a waiting step");
                 let mut step = waiting.remove(at);
-                if !self.is_complete(stage, &mut step, PollMode::ToTheEnd).await? {
+                if !self.is_complete(execution, &mut step, PollMode::ToTheEnd).await? {
                     // Done, but held back by a marker.
                     waiting.insert(at, step);
                 }
-                self.complete(stage, &mut waiting, PollMode::Again).await?;
+                self.complete(execution, &mut waiting, PollMode::Again).await?;
             }
-            stage.sessions[session].launch(&stage.spec.step(entry.id).sql);
-            stage.active[session] = Some(entry.id);
-            let notices = stage.sessions.iter().map(Connection::notices_total).collect();
+            execution.sessions[session].launch(&execution.spec.step(entry.id).sql);
+            execution.active[session] = Some(entry.id);
+            let notices = execution.sessions.iter().map(Connection::notices_total).collect();
             let mut step = Launched { entry, notices, at: Instant::now(), cancelled: false };
-            let is_complete = self.is_complete(stage, &mut step, PollMode::First).await?;
-            self.complete(stage, &mut waiting, PollMode::Again).await?;
+            let is_complete = self.is_complete(execution, &mut step, PollMode::First).await?;
+            self.complete(execution, &mut waiting, PollMode::Again).await?;
             if !is_complete {
                 waiting.push(step);
             }
         }
-        self.complete(stage, &mut waiting, PollMode::ToTheEnd).await?;
+        self.complete(execution, &mut waiting, PollMode::ToTheEnd).await?;
         if !waiting.is_empty() {
             return Err("failed to complete permutation due to mutually-blocking steps".into());
         }
@@ -210,7 +210,7 @@ impl Tester {
     /// Reports the steps that have ended; again while that may release others.
     async fn complete(
         &mut self,
-        stage: &mut Stage<'_>,
+        execution: &mut Execution<'_>,
         waiting: &mut Vec<Launched<'_>>,
         poll_mode: PollMode,
     ) -> Result<(), String> {
@@ -218,7 +218,7 @@ impl Tester {
             let before = waiting.len();
             let mut at = 0;
             while at < waiting.len() {
-                if self.is_complete(stage, &mut waiting[at], poll_mode).await? {
+                if self.is_complete(execution, &mut waiting[at], poll_mode).await? {
                     waiting.remove(at);
                 } else {
                     at += 1;
@@ -234,19 +234,19 @@ impl Tester {
     /// Waits for the end of a step, or until it is known to be blocked; reports it.
     async fn is_complete(
         &mut self,
-        stage: &mut Stage<'_>,
+        execution: &mut Execution<'_>,
         step: &mut Launched<'_>,
         poll_mode: PollMode,
     ) -> Result<bool, String> {
         let (id, session) = (step.entry.id, step.entry.id.session);
-        let (name, sql) = (&stage.spec.step(id).name, &stage.spec.step(id).sql);
+        let (name, sql) = (&execution.spec.step(id).name, &execution.spec.step(id).sql);
         let mut is_blocked = poll_mode == PollMode::First && step.entry.blockers.contains(&Blocker::Once);
         let mut doubts = if poll_mode == PollMode::Again { EXTRA_POLLS } else { 0 };
-        while !is_blocked && !stage.sessions[session].ends_within(POLL_INTERVAL).await {
-            self.show_notices(stage, session);
+        while !is_blocked && !execution.sessions[session].ends_within(POLL_INTERVAL).await {
+            self.show_notices(execution, session);
             if poll_mode != PollMode::ToTheEnd
-                && stage.control.is_blocked(stage.sessions[session].pid, &stage.pids).await?
-                && !stage.sessions[session].ends_within(Duration::ZERO).await
+                && execution.control.is_blocked(execution.sessions[session].pid, &execution.pids).await?
+                && !execution.sessions[session].ends_within(Duration::ZERO).await
             {
                 is_blocked = doubts == 0;
                 doubts = doubts.saturating_sub(1);
@@ -255,15 +255,15 @@ impl Tester {
             if waited > self.limit && !step.cancelled {
                 writeln!(self.out, "isolationtester: canceling step {name} after {} seconds", self.limit.as_secs())
                     .expect("text grows");
-                stage.sessions[session].cancel().await;
+                execution.sessions[session].cancel().await;
                 step.cancelled = true;
             }
             if waited > 2 * self.limit {
                 return Err(format!("step {name} timed out after {} seconds", waited.as_secs()));
             }
         }
-        self.show_notices(stage, session);
-        if is_blocked || stage.is_held_back(step) {
+        self.show_notices(execution, session);
+        if is_blocked || execution.is_held_back(step) {
             if poll_mode == PollMode::First {
                 writeln!(self.out, "step {name}: {sql} <waiting ...>").expect("text grows");
             }
@@ -274,33 +274,33 @@ impl Tester {
             PollMode::Again | PollMode::ToTheEnd => writeln!(self.out, "step {name}: <... completed>"),
         }
         .expect("text grows");
-        let rows = stage.sessions[session].take_output();
+        let rows = execution.sessions[session].take_output();
         self.out.push_str(&rows);
-        self.show_notifications(stage, session);
-        stage.active[session] = None;
+        self.show_notifications(execution, session);
+        execution.active[session] = None;
         Ok(true)
     }
 
-    fn show_notices(&mut self, stage: &Stage<'_>, session: usize) {
-        for notice in stage.sessions[session].take_notices() {
-            write!(self.out, "{}: {notice}", stage.spec.sessions[session].name).expect("text grows");
+    fn show_notices(&mut self, execution: &Execution<'_>, session: usize) {
+        for notice in execution.sessions[session].take_notices() {
+            write!(self.out, "{}: {notice}", execution.spec.sessions[session].name).expect("text grows");
         }
     }
 
-    fn show_notifications(&mut self, stage: &Stage<'_>, session: usize) {
-        for notification in stage.sessions[session].take_notifications() {
+    fn show_notifications(&mut self, execution: &Execution<'_>, session: usize) {
+        for notification in execution.sessions[session].take_notifications() {
             let pid = notification.process_id();
-            let sender = stage.sessions.iter().position(|connection| connection.pid == pid);
-            let sender = sender.map_or_else(|| format!("PID {pid}"), |at| stage.spec.sessions[at].name.clone());
+            let sender = execution.sessions.iter().position(|connection| connection.pid == pid);
+            let sender = sender.map_or_else(|| format!("PID {pid}"), |at| execution.spec.sessions[at].name.clone());
             let (name, channel, payload) =
-                (&stage.spec.sessions[session].name, notification.channel(), notification.payload());
+                (&execution.spec.sessions[session].name, notification.channel(), notification.payload());
             writeln!(self.out, "{name}: NOTIFY \"{channel}\" with payload \"{payload}\" from {sender}")
                 .expect("text grows");
         }
     }
 }
 
-impl Stage<'_> {
+impl Execution<'_> {
     /// Its markers say that it is not to be reported yet.
     fn is_held_back(&self, step: &Launched<'_>) -> bool {
         step.entry.blockers.iter().any(|blocker| match blocker {

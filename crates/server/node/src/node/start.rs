@@ -37,7 +37,7 @@ use txn::{PlacementGuard, TxnClient};
 
 use super::health::Arrival;
 use super::setup::Founding;
-use super::{Inner, Node, Stage};
+use super::{Inner, Lifecycle, Node};
 use crate::checks::Checks;
 use crate::directory::{ClusterDirectory, StoreClusterAccess};
 use crate::form::{self, Place};
@@ -419,7 +419,7 @@ impl Parts {
             quorums,
             _residency: residency,
             generations: self.generations.clone(),
-            stage: Mutex::new(Stage::Starting("the node is starting".into())),
+            lifecycle: Mutex::new(Lifecycle::Starting("the node is starting".into())),
             ready: watch::Sender::new(false),
             stopping: watch::Sender::new(false),
             failure,

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use columnar::Stage;
+use columnar::Transform;
 use env::{BoxFuture, FastPath};
 use functions::Expr;
 use planner::plan::expression::{columns, constant, is_row_free};
@@ -81,7 +81,8 @@ impl<'b> Builder<'b> {
     ) -> BoxFuture<'a, SqlResult<Option<Pipeline>>> {
         Box::pin(async move {
             let is_root = std::ptr::eq(&**plan, self.root);
-            let is_shuffled = || shuffle::Stage::for_all_rows(plan).is_some_and(|stage| stage.is_shuffled(self.ctx));
+            let is_shuffled =
+                || shuffle::ShuffledPlan::for_all_rows(plan).is_some_and(|shuffled| shuffled.is_shuffled(self.ctx));
             if plan.loads_late_columns && !is_root
                 || self.scope.is_declined(plan)
                 || filters.is_empty() && is_shuffled()
@@ -124,8 +125,9 @@ impl<'b> Builder<'b> {
             return Ok(None);
         };
         let selective = filters.partition_point(|(_, filter)| filter.density() < SELECTIVE_DENSITY);
-        let mut stages = Vec::from_iter(filters.into_iter().map(|(column, filter)| Stage::KeyFilter(column, filter)));
-        stages.splice(selective..selective, program.filter.take().map(Stage::Filter));
+        let mut transforms =
+            Vec::from_iter(filters.into_iter().map(|(column, filter)| Transform::KeyFilter(column, filter)));
+        transforms.splice(selective..selective, program.filter.take().map(Transform::Filter));
         let has_unread = Arc::<AtomicBool>::default();
         let is_shared = is_portable && is_spread(ctx, &scan);
         let spans = Vec::from_iter(readers.iter().filter(|_| is_shared).flat_map(ChunkReader::spans));
@@ -133,12 +135,12 @@ impl<'b> Builder<'b> {
             ctx.fast_paths().count(FastPath::ReplicaScan);
             readers.iter_mut().for_each(ChunkReader::use_followers);
         }
-        let piece = |reader| Piece::of_scan(reader, stages.len(), has_unread.clone());
+        let piece = |reader| Piece::of_scan(reader, transforms.len(), has_unread.clone());
         let mut pipeline = Pipeline::of_pieces(readers.into_iter().map(piece));
         if is_shared {
             pipeline.share(SharedScan { program, rows: scan.bulk_rows() }, spans);
         }
-        stages.into_iter().for_each(|stage| pipeline.push(stage));
+        transforms.into_iter().for_each(|transform| pipeline.push(transform));
         ctx.count_reads(&scan, 1, 0);
         pipeline.count_reads(scan, has_unread);
         Ok(Some(pipeline))
@@ -155,7 +157,10 @@ impl<'b> Builder<'b> {
         let Some(detached) = detached.filter(|_| !has_one_time_term(condition)) else { return Ok(None) };
         want(&mut is_wanted, [condition]);
         let mut pipeline = self.build(&plan.input(0), is_wanted, filters).await?;
-        pipeline.iter_mut().zip([detached]).for_each(|(pipeline, condition)| pipeline.push(Stage::Filter(condition)));
+        pipeline
+            .iter_mut()
+            .zip([detached])
+            .for_each(|(pipeline, condition)| pipeline.push(Transform::Filter(condition)));
         Ok(pipeline)
     }
 
@@ -177,7 +182,7 @@ impl<'b> Builder<'b> {
         let Some(mut pipeline) = self.build(&input, is_wanted, filters_below(exprs, filters)).await? else {
             return Ok(None);
         };
-        pipeline.push(Stage::Project(detached));
+        pipeline.push(Transform::Project(detached));
         Ok(Some(pipeline))
     }
 

@@ -13,7 +13,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use columnar::groups::{Divided, Grouping, Groups, Partial};
 use columnar::piece::Reduction;
-use columnar::{BLOCK_ROWS_MAX, Chunk, RowIndex, Stage};
+use columnar::{BLOCK_ROWS_MAX, Chunk, RowIndex, Transform};
 use env::BoxFuture;
 use functions::Expr;
 use planner::plan::Node;
@@ -185,8 +185,8 @@ impl Builder<'_> {
         let mut is_wanted = vec![false; input.width()];
         want(&mut is_wanted, &exprs);
         let mut pipeline = self.input(&input, is_wanted, filters_below(&keys, filters)).await?;
-        pipeline.push(Stage::Divide(grouping.step_rows()));
-        pipeline.push(Stage::Project(exprs));
+        pipeline.push(Transform::Divide(grouping.step_rows()));
+        pipeline.push(Transform::Project(exprs));
         if grouping.is_ordered() {
             let open = Groups::new(grouping.clone());
             let run = Some(Run::new(ctx, pipeline, move || PieceGroups::new(&grouping)));

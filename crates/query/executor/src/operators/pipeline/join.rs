@@ -1,11 +1,11 @@
-//! Hash joins in pipelines. The right input runs first and fills the table. The probe is a stage of the left input's pipeline.
+//! Hash joins in pipelines. The right input runs first and fills the table. The probe is a transform of the left input's pipeline.
 //!
 //! A merge join runs in the same way, since a probe keeps the order of the left rows.
 
 use std::sync::Arc;
 
 use columnar::join::{Join, JoinKeys, JoinOutput, JoinTable, KeyIndex, KeyPart};
-use columnar::{Chunk, KeyFilter, Stage, Vector};
+use columnar::{Chunk, KeyFilter, Transform, Vector};
 use functions::Expr;
 use planner::plan::expression::constant;
 use planner::plan::failure::can_fail;
@@ -103,7 +103,7 @@ impl Builder<'_> {
             self.scope.decline(plan);
             return Ok(None);
         };
-        condition.into_iter().for_each(|condition| pipeline.push(Stage::Filter(condition)));
+        condition.into_iter().for_each(|condition| pipeline.push(Transform::Filter(condition)));
         Ok(Some(pipeline))
     }
 
@@ -150,7 +150,7 @@ impl Builder<'_> {
             JoinKind::Anti => JoinOutput::UnmatchedLeft,
         };
         let join = Arc::new(Join { table, keys, condition, output, is_wanted: left.is_wanted });
-        pipeline.push(Stage::Join(join.clone()));
+        pipeline.push(Transform::Join(join.clone()));
         if keeps_right {
             pipeline.append_last(Piece::computed(Join::unmatched(join).map(Ok)));
         }
@@ -165,8 +165,9 @@ impl Builder<'_> {
             true => Expr::Column { index, ty: field.ty },
             false => constant(Datum::Null, field.ty),
         };
-        pipeline
-            .push(Stage::Project(side.plan.fields.iter().enumerate().map(column).chain(side.keys.clone()).collect()));
+        pipeline.push(Transform::Project(
+            side.plan.fields.iter().enumerate().map(column).chain(side.keys.clone()).collect(),
+        ));
         Ok(pipeline)
     }
 

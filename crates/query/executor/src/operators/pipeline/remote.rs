@@ -1,6 +1,6 @@
 //! Sends the pieces of a scan to the replicas of their ranges.
 //!
-//! Each node gets the stages of the pipeline once, with the tables of their joins. A piece is then one request, whose response has
+//! Each node gets the transforms of the pipeline once, with the tables of their joins. A piece is then one request, whose response has
 //! its whole result. So a piece that fails on another node can simply run on this one, which also yields the statement's own errors
 //! in their order.
 
@@ -11,7 +11,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use columnar::Stage;
+use columnar::Transform;
 use columnar::piece::{Output, Reduction, Work};
 use columnar::program::Program;
 use env::{Env, FastPath, Reservation, probe};
@@ -26,7 +26,7 @@ use super::proto::{self, Open, Request, Response};
 use crate::Context;
 use crate::peers::{Peers, Service};
 
-/// The stages that are sent have at most this size.
+/// The transforms that are sent have at most this size.
 const WORK_BYTES_MAX: usize = 24 << 20;
 
 /// A table is sent only for a scan with this many times its rows. Otherwise each node would spend more time on receiving it than
@@ -72,7 +72,7 @@ pub(super) struct RemotePiece {
 /// What another node has made of a piece.
 pub(super) struct Fetched {
     pub outputs: Vec<Output>,
-    /// The number of stages that its rows have passed.
+    /// The number of transforms that its rows have passed.
     pub passed: usize,
     pub time: Duration,
 }
@@ -90,7 +90,7 @@ impl Remote {
         ctx: &Context,
         scan: SharedScan,
         spans: impl Iterator<Item = &'s Span>,
-        stages: &[Arc<Stage>],
+        transforms: &[Arc<Transform>],
         reduction: Option<Reduction>,
     ) -> Option<Arc<Remote>> {
         let distribution = ctx.shared.host.session()?.distribution()?;
@@ -100,16 +100,16 @@ impl Remote {
         }
         let rows_max = if ctx.fast_paths().are_eager() { usize::MAX } else { scan.rows / SCANNED_PER_TABLE_ROW };
         let bytes_max = WORK_BYTES_MAX.min(ctx.shared.memory.available_bytes() / 4);
-        let is_sent = |stage: &&Arc<Stage>| match &***stage {
+        let is_sent = |transform: &&Arc<Transform>| match &***transform {
             // An unread large value has a meaning only in its own statement.
-            Stage::Join(join) => {
+            Transform::Join(join) => {
                 join.table.row_count() <= rows_max && join.table.bytes() <= 2 * bytes_max && !ctx.has_met_large_values()
             }
             _ => true,
         };
-        let sent = Vec::from_iter(stages.iter().take_while(is_sent).cloned());
-        let reduction = reduction.filter(|_| sent.len() == stages.len());
-        let mut work = Work { program: scan.program, stages: sent, reduction };
+        let sent = Vec::from_iter(transforms.iter().take_while(is_sent).cloned());
+        let reduction = reduction.filter(|_| sent.len() == transforms.len());
+        let mut work = Work { program: scan.program, transforms: sent, reduction };
         let read = ctx.txn().reads().delegate(ctx.snapshot(), spans);
         let open = Open {
             timestamp: read.at.0,
@@ -176,7 +176,7 @@ impl RemotePiece {
         let request = Request { pipeline: remote.id, step: Some(Step::Piece(piece)) }.encode_to_vec();
         let response = remote.request(node, &request).await?;
         let outputs = remote.work.decode_result(&response.result).ok()?;
-        Some(Fetched { outputs, passed: remote.work.stages.len(), time: Duration::from_micros(response.micros) })
+        Some(Fetched { outputs, passed: remote.work.transforms.len(), time: Duration::from_micros(response.micros) })
     }
 }
 

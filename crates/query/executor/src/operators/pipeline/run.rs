@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
-use columnar::{Driver, Stage};
+use columnar::{Driver, Transform};
 use keyspace::Span;
 use planner::plan::Scan;
 use sqlstate::{SqlError, SqlResult};
@@ -38,7 +38,7 @@ pub(super) struct Pipeline {
 
 struct Segment {
     source: Box<dyn Source>,
-    stages: Vec<Arc<Stage>>,
+    transforms: Vec<Arc<Transform>>,
     /// It starts only when all earlier pieces have ended.
     waits: bool,
     sharing: Sharing,
@@ -49,21 +49,21 @@ struct Segment {
 enum Sharing {
     #[default]
     None,
-    /// The scan and all its spans, until the stages are complete.
+    /// The scan and all its spans, until the transforms are complete.
     Possible(Box<SharedScan>, Vec<Span>),
     Started(Arc<Remote>),
 }
 
 impl Segment {
     fn new(source: impl Source + 'static) -> Segment {
-        Segment { source: Box::new(source), stages: Vec::new(), waits: false, sharing: Sharing::None }
+        Segment { source: Box::new(source), transforms: Vec::new(), waits: false, sharing: Sharing::None }
     }
 
     /// Gives the piece to another node, if it has one's keys.
     fn share(&mut self, ctx: &Context, piece: &mut Piece, sink: &impl Sink) {
         self.sharing = match std::mem::take(&mut self.sharing) {
             Sharing::Possible(scan, spans) => {
-                let remote = Remote::new(ctx, *scan, spans.iter(), &self.stages, sink.reduction());
+                let remote = Remote::new(ctx, *scan, spans.iter(), &self.transforms, sink.reduction());
                 remote.map_or(Sharing::None, Sharing::Started)
             }
             sharing => sharing,
@@ -100,9 +100,9 @@ impl Pipeline {
         self.segments[0].sharing = Sharing::Possible(Box::new(scan), spans);
     }
 
-    pub fn push(&mut self, stage: Stage) {
-        let stage = Arc::new(stage);
-        self.segments.iter_mut().for_each(|segment| segment.stages.push(stage.clone()));
+    pub fn push(&mut self, transform: Transform) {
+        let transform = Arc::new(transform);
+        self.segments.iter_mut().for_each(|segment| segment.transforms.push(transform.clone()));
     }
 
     /// Adds rows after those so far.
@@ -132,7 +132,7 @@ impl Pipeline {
 
     fn counter(&mut self) -> Arc<AtomicU64> {
         let rows = Arc::<AtomicU64>::default();
-        self.push(Stage::Count(rows.clone()));
+        self.push(Transform::Count(rows.clone()));
         rows
     }
 }
@@ -206,7 +206,7 @@ impl<S: Sink> Run<S> {
                 Ok(Some(mut piece)) => {
                     let sink = (self.new_sink)();
                     segment.share(ctx, &mut piece, &sink);
-                    let task = Task::new(self.ctx.clone(), piece, Driver::new(segment.stages.clone()), sink);
+                    let task = Task::new(self.ctx.clone(), piece, Driver::new(segment.transforms.clone()), sink);
                     let is_alone = segment.source.has_ended() && segments.len() == 1 && self.started.is_empty();
                     self.started.push_back(match may_spawn && !is_alone {
                         true => Started::Spawned(Prefetch::start(ctx, task)),

@@ -1,4 +1,4 @@
-//! What the task of a piece does with the chunks that have passed all stages.
+//! What the task of a piece does with the chunks that have passed all transforms.
 
 use columnar::groups::Partial;
 use columnar::piece::Reduction;

@@ -30,7 +30,7 @@ pub(super) trait Source: Send {
 pub(super) enum Piece {
     Scan {
         reader: Box<ChunkReader>,
-        /// The number of leading stages that are the filters of the scan's fragment.
+        /// The number of leading transforms that are the filters of the scan's fragment.
         filters: usize,
         /// Set when a row may have an unread large value.
         has_unread: Arc<AtomicBool>,
@@ -39,7 +39,7 @@ pub(super) enum Piece {
     },
     /// The task computes each chunk when it needs it.
     Computed(Box<dyn Iterator<Item = SqlResult<Chunk>> + Send>),
-    /// The result of another node, and the number of stages that it has passed.
+    /// The result of another node, and the number of transforms that it has passed.
     Fetched(std::vec::IntoIter<Output>, usize),
 }
 
@@ -60,7 +60,7 @@ impl Piece {
         Some(time)
     }
 
-    /// The next input, and the number of stages that it has passed already. `None` at the end.
+    /// The next input, and the number of transforms that it has passed already. `None` at the end.
     pub async fn next(&mut self) -> SqlResult<Option<(Output, usize)>> {
         let rows = match self {
             Piece::Fetched(outputs, passed) => return Ok(outputs.next().map(|output| (output, *passed))),

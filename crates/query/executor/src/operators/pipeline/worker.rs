@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use columnar::piece::{Output, Reduction, ResultWriter, Work};
-use columnar::{Chunk, ColumnSource, Driver, Stage, TopN};
+use columnar::{Chunk, ColumnSource, Driver, TopN, Transform};
 use env::sync::Mutex;
 use env::{Budget, Env, Mono, Reservation, TaskPriority};
 use keyspace::{Span, Timestamp, TxnId};
@@ -136,20 +136,21 @@ impl Opened {
         let span = |span: proto::Span| Span::new(span.start.into(), span.end.into());
         let scan = |own| self.txn.reads().scan(ScanSpec::new(self.txn.snapshot(), span(own)));
         let reader = ChunkReader::of_replicas(piece.spans.into_iter().map(scan).collect(), self.columns.clone());
-        let (input, mut stages) = (Piece::of_scan(reader, 0, Arc::default()), self.work.stages_for_piece());
+        let (input, mut transforms) = (Piece::of_scan(reader, 0, Arc::default()), self.work.transforms_for_piece());
         match self.work.reduction.clone().filter(|_| piece.reduces) {
-            None => self.finish(input, stages, Compact, Output::Rows).await,
+            None => self.finish(input, transforms, Compact, Output::Rows).await,
             Some(Reduction::Groups(grouping)) => {
-                stages.push(Arc::new(Stage::Project(grouping.inputs().to_vec())));
+                transforms.push(Arc::new(Transform::Project(grouping.inputs().to_vec())));
                 let output = |(groups, rows)| Output::Groups { groups, rows };
-                self.finish(input, stages, PieceGroups::new(&grouping), output).await
+                self.finish(input, transforms, PieceGroups::new(&grouping), output).await
             }
             Some(Reduction::FirstRows { keys, limit }) => {
                 let output = |rows: Batch| {
                     let len = rows.len();
                     Output::Rows(Chunk::of_values(rows.into_values(), len))
                 };
-                self.finish(input, stages, FirstRows { top: TopN::new(keys, limit), width: usize::MAX }, output).await
+                self.finish(input, transforms, FirstRows { top: TopN::new(keys, limit), width: usize::MAX }, output)
+                    .await
             }
         }
     }
@@ -157,17 +158,17 @@ impl Opened {
     async fn finish<S: Sink>(
         &self,
         input: Piece,
-        stages: Vec<Arc<Stage>>,
+        transforms: Vec<Arc<Transform>>,
         sink: S,
         output: impl Fn(S::Output) -> Output,
     ) -> Option<Response> {
-        let mut task = Task::new(self.ctx.clone(), input, Driver::new(stages.clone()), sink);
+        let mut task = Task::new(self.ctx.clone(), input, Driver::new(transforms.clone()), sink);
         let (mut result, mut held, mut time) = (ResultWriter::default(), self.memory.reservation(), Duration::ZERO);
         while let Some(progress) = task.produce().await.ok()? {
             time += progress.time;
             progress.outputs.items.into_iter().try_for_each(|item| result.push(&output(item))).ok()?;
             held.grow(Some(result.bytes()).filter(|bytes| *bytes <= RESULT_BYTES_MAX)? - held.bytes()).ok()?;
         }
-        Some(Response { has_succeeded: true, result: result.finish(&stages), micros: time.as_micros() as u64 })
+        Some(Response { has_succeeded: true, result: result.finish(&transforms), micros: time.as_micros() as u64 })
     }
 }

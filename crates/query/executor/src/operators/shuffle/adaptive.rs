@@ -2,11 +2,11 @@
 
 use columnar::KeyFilter;
 
-use super::Stage;
+use super::ShuffledPlan;
 use crate::{BoxOperator, Context, Demand, NextBatch, Operator, Scope};
 
 pub struct Adaptive {
-    stage: Stage,
+    shuffled: ShuffledPlan,
     scope: Scope,
     /// The choice has been made for this run.
     is_decided: bool,
@@ -15,8 +15,8 @@ pub struct Adaptive {
 }
 
 impl Adaptive {
-    pub fn new(stage: Stage, local: BoxOperator, scope: &Scope, demand: &Demand) -> Adaptive {
-        Adaptive { stage, scope: scope.clone(), is_decided: false, operator: local, demand: demand.clone() }
+    pub fn new(shuffled: ShuffledPlan, local: BoxOperator, scope: &Scope, demand: &Demand) -> Adaptive {
+        Adaptive { shuffled, scope: scope.clone(), is_decided: false, operator: local, demand: demand.clone() }
     }
 }
 
@@ -38,7 +38,7 @@ impl Operator for Adaptive {
             return self.operator.next(ctx);
         }
         NextBatch::new(async move {
-            if let Some(gather) = self.stage.open(ctx, self.stage.all_rows(), &self.scope).await? {
+            if let Some(gather) = self.shuffled.open(ctx, self.shuffled.all_rows(), &self.scope).await? {
                 self.operator = gather;
             }
             self.operator.next(ctx).await

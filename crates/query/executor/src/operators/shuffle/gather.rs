@@ -42,7 +42,7 @@ pub(super) struct Gather {
     /// Emptied when the tasks start.
     nodes: Vec<Option<NodeId>>,
     distribution: Distribution,
-    /// The inputs, the step and the top of the stage.
+    /// The inputs, the step and the top of the shuffled plan.
     plans: Vec<PlanRef>,
     scope: Scope,
     results: VecDeque<Collected>,
@@ -54,7 +54,7 @@ pub(super) struct Gather {
 struct Collected {
     tuples: Spool,
     width: usize,
-    /// The rows that have passed the stage's filter, and those of its inputs and its step.
+    /// The rows that have passed the shuffled plan's filter, and those of its inputs and its step.
     rows_passed: u64,
     rows: Vec<u64>,
 }

@@ -1,4 +1,4 @@
-//! The description of the tasks of a stage, one for each hash partition.
+//! The description of the tasks of a shuffled plan, one for each hash partition.
 
 use columnar::fragment::Fragment;
 use keyspace::Span;
@@ -6,7 +6,7 @@ use keyspace::Span;
 use super::proto;
 use crate::Context;
 
-/// The tasks of a stage, which differ only in their partition.
+/// The tasks of a shuffled plan, which differ only in their partition.
 pub(super) struct Tasks {
     pub common: proto::Task,
     pub inputs: Vec<(Fragment, Vec<Span>)>,

@@ -38,7 +38,7 @@ impl Modification {
         if !paths.allow(FastPath::ParallelLoad, rows) || self.count == 0 && !paths.are_eager() {
             return None;
         }
-        let path = direct::path(ctx, &self.node, self.stages, rows);
+        let path = direct::path(ctx, &self.node, self.steps, rows);
         path.filter(|path| matches!(path, FastPath::DirectInsert | FastPath::DirectIndexBuild))
     }
 

@@ -5,8 +5,8 @@ use functions::Expr;
 use types::Datum;
 
 use super::Upper;
+use crate::bind::phase::{Applied, any_column, apply_subqueries};
 use crate::bind::placeholder::Placeholder;
-use crate::bind::stage::{Applied, any_column, apply_subqueries};
 use crate::bind::subquery::PendingSubquery;
 use crate::optimise::logical::ColumnSet;
 use crate::plan::expression::{constant, is_volatile};

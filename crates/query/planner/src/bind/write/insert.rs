@@ -11,11 +11,11 @@ use super::target::{Target, field_of};
 use super::view::UpdatableView;
 use crate::bind::Binder;
 use crate::bind::literal::{is_read_by_modifier, is_untyped};
+use crate::bind::phase::{Applied, apply_subqueries};
 use crate::bind::query::concatenated;
 use crate::bind::row::is_star;
 use crate::bind::scope::{Clause, Scope};
 use crate::bind::sets::project_sets;
-use crate::bind::stage::{Applied, apply_subqueries};
 use crate::plan::write::{ConflictAction, Operation};
 use crate::plan::{Field, Node, Plan};
 

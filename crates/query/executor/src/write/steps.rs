@@ -1,7 +1,7 @@
-//! The stages of the write pipeline that a table or a statement needs, and those that each fast path copes with.
+//! The steps of the write pipeline that a table or a statement needs, and those that each fast path copes with.
 //!
 //! The descriptors are destructured without `..`, so a new field does not compile until it is classified here. A fast path
-//! lists the stages that it accepts, so a new stage sends its writes through the whole pipeline.
+//! lists the steps that it accepts, so a new step sends its writes through the whole pipeline.
 
 use std::ops::{BitOr, Sub};
 
@@ -18,7 +18,7 @@ use types::BuiltIn;
 use types::casts::CastContext;
 
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Stage {
+pub(crate) enum WriteStep {
     /// The relation stores no rows. They go to a partition, or to an INSTEAD OF trigger.
     Routing,
     /// The table is a partition, whose bounds new rows must satisfy.
@@ -58,21 +58,21 @@ pub(crate) enum Stage {
     Returning,
 }
 
-/// A set of stages.
+/// A set of steps.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Stages(u32);
+pub(crate) struct WriteSteps(u32);
 
-impl Stages {
-    /// Whether a write that needs these stages may take the path.
+impl WriteSteps {
+    /// Whether a write that needs these steps may take the path.
     #[inline]
     pub fn permit(self, path: FastPath) -> bool {
-        use Stage::{
+        use WriteStep::{
             Bounds, Checks, ComputedEntries, Entries, Generated, IndirectReferences, NotNull, Policies, PrimaryKey,
             Published, Referenced, References, RefusedUpdates, Returning, UniqueEntries,
         };
         let storage = NotNull | PrimaryKey | Entries | RefusedUpdates;
         let references = References | IndirectReferences;
-        // A path accepts the stages that it runs or leaves in place, and those that its kind of write never reaches.
+        // A path accepts the steps that it runs or leaves in place, and those that its kind of write never reaches.
         let accepted = match path {
             FastPath::UnreadValue => {
                 storage | UniqueEntries | ComputedEntries | Generated | Checks | references | Referenced | Returning
@@ -94,17 +94,17 @@ impl Stages {
                     | Returning
                     | Published
             }
-            _ => unreachable!("{path:?} skips no stage"),
+            _ => unreachable!("{path:?} skips no step"),
         };
         (self - accepted).0 == 0
     }
 
     #[inline]
-    pub fn has_any(self, stages: impl Into<Stages>) -> bool {
-        self.0 & stages.into().0 != 0
+    pub fn has_any(self, steps: impl Into<WriteSteps>) -> bool {
+        self.0 & steps.into().0 != 0
     }
 
-    pub fn of_table(catalog: &Catalog, table: &Table) -> Stages {
+    pub fn of_table(catalog: &Catalog, table: &Table) -> WriteSteps {
         let TableDescriptor {
             kind,
             columns,
@@ -118,7 +118,7 @@ impl Stages {
             // These matter together with the catalog's publications.
             replica_identity: _,
             replica_index: _,
-            // The foreign key stages look at this themselves.
+            // The foreign key steps look at this themselves.
             foreign_keys_disabled: _,
             // The binder enforces these, or makes checks of the `Modify` node from them.
             min_version: _,
@@ -149,32 +149,32 @@ impl Stages {
         } = &**table;
         let of_kind = match kind {
             RelationKind::Table { storage: _ }
-            | RelationKind::MaterializedView { storage: _, query: _, populated: _ } => Stages::default(),
+            | RelationKind::MaterializedView { storage: _, query: _, populated: _ } => WriteSteps::default(),
             RelationKind::Partitioned(_)
             | RelationKind::View { query: _ }
             | RelationKind::Sequence(_)
             | RelationKind::Composite
             | RelationKind::Hierarchy { .. }
-            | RelationKind::Virtual => Stage::Routing.into(),
+            | RelationKind::Virtual => WriteStep::Routing.into(),
         };
         let is_published = catalog.publications(table.database).iter().any(|it| catalog.published(it, table).is_some());
         let own = of_kind
-            | Stage::Published.when(is_published && table.stores_rows())
-            | Stage::Bounds.when(partition_of.is_some())
-            | Stage::Rewrite.when(rewrite.is_some() && table.stores_rows())
-            | Stage::Checks.when(!checks.is_empty())
-            | Stage::References.when(!foreign_keys.is_empty())
-            | Stage::IndirectReferences.when(foreign_keys.iter().any(|key| !is_direct(catalog, table, key)))
-            | Stage::Referenced.when(!referenced_by.is_empty())
-            | Stage::RefusedUpdates.when(catalog.check_replica_identity(table, PublishedAction::Update).is_err());
-        let parts = indexes.iter().map(|index| Stages::of_index(table, index));
+            | WriteStep::Published.when(is_published && table.stores_rows())
+            | WriteStep::Bounds.when(partition_of.is_some())
+            | WriteStep::Rewrite.when(rewrite.is_some() && table.stores_rows())
+            | WriteStep::Checks.when(!checks.is_empty())
+            | WriteStep::References.when(!foreign_keys.is_empty())
+            | WriteStep::IndirectReferences.when(foreign_keys.iter().any(|key| !is_direct(catalog, table, key)))
+            | WriteStep::Referenced.when(!referenced_by.is_empty())
+            | WriteStep::RefusedUpdates.when(catalog.check_replica_identity(table, PublishedAction::Update).is_err());
+        let parts = indexes.iter().map(|index| WriteSteps::of_index(table, index));
         parts
-            .chain(columns.iter().map(Stages::of_column))
-            .chain(triggers.iter().map(Stages::of_trigger))
-            .fold(own, Stages::bitor)
+            .chain(columns.iter().map(WriteSteps::of_column))
+            .chain(triggers.iter().map(WriteSteps::of_trigger))
+            .fold(own, WriteSteps::bitor)
     }
 
-    fn of_column(column: &ColumnDescriptor) -> Stages {
+    fn of_column(column: &ColumnDescriptor) -> WriteSteps {
         let ColumnDescriptor {
             not_null,
             generated,
@@ -199,14 +199,14 @@ impl Stages {
             drop_version: _,
             former_types: _,
             inherited: _,
-            // The stage of generated columns keeps it NULL.
+            // The step of generated columns keeps it NULL.
             is_virtual: _,
         } = column;
         let is_visible = !hidden && !dropped;
-        Stage::NotNull.when(is_visible && *not_null) | Stage::Generated.when(is_visible && generated.is_some())
+        WriteStep::NotNull.when(is_visible && *not_null) | WriteStep::Generated.when(is_visible && generated.is_some())
     }
 
-    pub fn of_index(table: &TableDescriptor, index: &IndexDescriptor) -> Stages {
+    pub fn of_index(table: &TableDescriptor, index: &IndexDescriptor) -> WriteSteps {
         let IndexDescriptor {
             id,
             unique,
@@ -217,7 +217,7 @@ impl Stages {
             // These decide whether the index is inverted.
             method: _,
             columns: _,
-            // An index is maintained in every state. The stages of unique entries and exclusion look at these themselves.
+            // An index is maintained in every state. The steps of unique entries and exclusion look at these themselves.
             state: _,
             initially_deferred: _,
             without_overlaps: _,
@@ -240,42 +240,44 @@ impl Stages {
             collation_version: _,
         } = index;
         if table.primary().is_some_and(|primary| primary.id == *id) {
-            return Stage::PrimaryKey.into();
+            return WriteStep::PrimaryKey.into();
         }
         let is_computed = !expressions.is_empty() || predicate.is_some() || !inverted_classes(table, index).is_empty();
-        Stage::Entries
-            | Stage::ComputedEntries.when(is_computed)
-            | Stage::UniqueEntries.when(*unique && !deferrable)
-            | Stage::Exclusion.when(*unique && *deferrable || !exclusion.is_empty())
+        WriteStep::Entries
+            | WriteStep::ComputedEntries.when(is_computed)
+            | WriteStep::UniqueEntries.when(*unique && !deferrable)
+            | WriteStep::Exclusion.when(*unique && *deferrable || !exclusion.is_empty())
     }
 
     /// Every trigger counts, whatever its events and conditions.
-    pub fn of_trigger(trigger: &TriggerDescriptor) -> Stages {
+    pub fn of_trigger(trigger: &TriggerDescriptor) -> WriteSteps {
         let is_after = trigger.timing == TriggerTiming::After;
-        Stage::Triggers
-            | Stage::AfterTriggers.when(is_after)
-            | Stage::NestedStatements.when(trigger.for_each_row && !is_after)
+        WriteStep::Triggers
+            | WriteStep::AfterTriggers.when(is_after)
+            | WriteStep::NestedStatements.when(trigger.for_each_row && !is_after)
     }
 
-    /// The stages of a statement, given those of its table.
-    pub fn for_statement(self, node: &Modify) -> Stages {
+    /// The steps of a statement, given those of its table.
+    pub fn for_statement(self, node: &Modify) -> WriteSteps {
         let Modify { operation, view_checks, policy_checks, returning, table: _, input: _, location: _, input_role: _ } =
             node;
-        let mut stages = self
-            | Stage::ViewChecks.when(!view_checks.is_empty())
-            | Stage::Policies.when(!policy_checks.is_empty())
-            | Stage::Returning.when(!returning.is_empty());
-        node.exprs(&mut |expr| stages = stages | Stage::NestedStatements.when(may_run_statements(expr)));
+        let mut steps = self
+            | WriteStep::ViewChecks.when(!view_checks.is_empty())
+            | WriteStep::Policies.when(!policy_checks.is_empty())
+            | WriteStep::Returning.when(!returning.is_empty());
+        node.exprs(&mut |expr| steps = steps | WriteStep::NestedStatements.when(may_run_statements(expr)));
         let mut subplans = node.inputs().skip(1);
-        stages = stages | Stage::NestedStatements.when(subplans.any(Plan::may_run_statements));
+        steps = steps | WriteStep::NestedStatements.when(subplans.any(Plan::may_run_statements));
         match operation {
-            Operation::Insert(Some(_)) => stages | Stage::OnConflict,
-            Operation::Insert(None) | Operation::Update(_) | Operation::Delete | Operation::Merge(_) => stages,
+            Operation::Insert(Some(_)) => steps | WriteStep::OnConflict,
+            Operation::Insert(None) | Operation::Update(_) | Operation::Delete | Operation::Merge(_) => steps,
             Operation::Load => {
-                let triggers = Stage::Triggers | Stage::AfterTriggers | Stage::NestedStatements;
-                stages - (triggers | Stage::References | Stage::IndirectReferences | Stage::Referenced)
+                let triggers = WriteStep::Triggers | WriteStep::AfterTriggers | WriteStep::NestedStatements;
+                steps - (triggers | WriteStep::References | WriteStep::IndirectReferences | WriteStep::Referenced)
             }
-            Operation::BuildIndex(id) => node.table.index(*id).map_or(stages, |it| Stages::of_index(&node.table, it)),
+            Operation::BuildIndex(id) => {
+                node.table.index(*id).map_or(steps, |it| WriteSteps::of_index(&node.table, it))
+            }
         }
     }
 }
@@ -292,38 +294,38 @@ fn is_direct(catalog: &Catalog, table: &Table, key: &ForeignKeyDescriptor) -> bo
     !key.deferrable && key.columns.iter().zip(&key.target_columns).all(needs_no_cast)
 }
 
-impl Stage {
-    pub fn when(self, is_needed: bool) -> Stages {
-        Stages(u32::from(is_needed) << self as u32)
+impl WriteStep {
+    pub fn when(self, is_needed: bool) -> WriteSteps {
+        WriteSteps(u32::from(is_needed) << self as u32)
     }
 }
 
-impl From<Stage> for Stages {
-    fn from(stage: Stage) -> Stages {
-        stage.when(true)
+impl From<WriteStep> for WriteSteps {
+    fn from(step: WriteStep) -> WriteSteps {
+        step.when(true)
     }
 }
 
-impl<T: Into<Stages>> BitOr<T> for Stages {
-    type Output = Stages;
+impl<T: Into<WriteSteps>> BitOr<T> for WriteSteps {
+    type Output = WriteSteps;
 
-    fn bitor(self, other: T) -> Stages {
-        Stages(self.0 | other.into().0)
+    fn bitor(self, other: T) -> WriteSteps {
+        WriteSteps(self.0 | other.into().0)
     }
 }
 
-impl<T: Into<Stages>> BitOr<T> for Stage {
-    type Output = Stages;
+impl<T: Into<WriteSteps>> BitOr<T> for WriteStep {
+    type Output = WriteSteps;
 
-    fn bitor(self, other: T) -> Stages {
-        Stages::from(self) | other
+    fn bitor(self, other: T) -> WriteSteps {
+        WriteSteps::from(self) | other
     }
 }
 
-impl Sub for Stages {
-    type Output = Stages;
+impl Sub for WriteSteps {
+    type Output = WriteSteps;
 
-    fn sub(self, other: Stages) -> Stages {
-        Stages(self.0 & !other.0)
+    fn sub(self, other: WriteSteps) -> WriteSteps {
+        WriteSteps(self.0 & !other.0)
     }
 }

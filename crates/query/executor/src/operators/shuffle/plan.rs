@@ -24,13 +24,13 @@ const ROW_BYTES: usize = 40;
 const VALUE_BYTES: usize = 16;
 
 /// A join of two large scans or a grouping of one, and the filter above it if there is one.
-pub struct Stage {
+pub struct ShuffledPlan {
     top: PlanRef,
     step: PlanRef,
 }
 
-impl Stage {
-    pub fn of(top: &PlanRef) -> Option<Stage> {
+impl ShuffledPlan {
+    pub fn of(top: &PlanRef) -> Option<ShuffledPlan> {
         let step = if let Node::Filter { input, .. } = &top.node { input } else { &**top };
         let is_large_scan =
             |plan: &Plan| matches!(&plan.node, Node::Scan(scan) if scan.bulk_rows() >= FastPath::Fragment.threshold());
@@ -43,16 +43,17 @@ impl Stage {
             _ => false,
         };
         let step = || if matches!(top.node, Node::Filter { .. }) { top.input(0) } else { top.clone() };
-        qualifies.then(|| Stage { top: top.clone(), step: step() })
+        qualifies.then(|| ShuffledPlan { top: top.clone(), step: step() })
     }
 
-    /// The stage that computes `plan`, unless the order of its rows matters or sending them would cost more than the shuffle saves.
-    pub fn for_all_rows(plan: &PlanRef) -> Option<Stage> {
+    /// The one that computes `plan`, unless the order of its rows matters or sending them would cost more than the shuffle saves.
+    pub fn for_all_rows(plan: &PlanRef) -> Option<ShuffledPlan> {
         let shrinks = |join: &Join| plan.rows <= join.left.rows + join.right.rows;
-        Stage::of(plan).filter(|stage| !stage.is_ordered() && !matches!(&plan.node, Node::Join(join) if !shrinks(join)))
+        ShuffledPlan::of(plan)
+            .filter(|shuffled| !shuffled.is_ordered() && !matches!(&plan.node, Node::Join(join) if !shrinks(join)))
     }
 
-    /// Whether the stage is large enough for a shuffle, and there are nodes for one.
+    /// Whether it is large enough for a shuffle, and there are nodes for one.
     pub fn is_shuffled(&self, ctx: &Context) -> bool {
         self.distribution(ctx).is_some_and(|it| it.shuffle_rows == 0 || !it.peers.available().is_empty())
     }
@@ -88,7 +89,7 @@ impl Stage {
         if matches!(self.step.node, Node::Join(_)) { "shuffle for join" } else { "shuffle for aggregate" }
     }
 
-    /// An operator that returns the tuples of `reduction` over the stage's rows. `None` if the stage is too small, or if
+    /// An operator that returns the tuples of `reduction` over its rows. `None` if it is too small, or if
     /// other nodes cannot run it.
     pub async fn open(&self, ctx: &Context, reduction: Reduction, scope: &Scope) -> SqlResult<Option<BoxOperator>> {
         let Some(distribution) = self.distribution(ctx) else { return Ok(None) };
@@ -151,7 +152,7 @@ impl Stage {
                 let grouping = scan::fragment_over(None, calls, &row_of(input.width()), ctx)?;
                 Some((Step::Grouping(grouping.encode()), vec![keys.iter().collect()]))
             }
-            _ => unreachable!("a stage is a join or an aggregate"),
+            _ => unreachable!("a shuffled plan is a join or an aggregate"),
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The streaming operators of a pipeline, and the loop that takes chunks through them.
 //!
-//! A stage has no effects, so it can be repeated. If it fails for a chunk, it is tried for each half in turn. An error therefore
-//! surfaces only for a single row, after all earlier rows have passed all stages, as it would in a row-at-a-time executor.
+//! A transform has no effects, so it can be repeated. If it fails for a chunk, it is tried for each half in turn. An error therefore
+//! surfaces only for a single row, after all earlier rows have passed all transforms, as it would in a row-at-a-time executor.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -19,7 +19,7 @@ use crate::key_filter::KeyFilter;
 /// After a key filter has let nearly all rows of a chunk pass, so many chunks skip it.
 const SKIPPED_CHUNKS: u8 = 15;
 
-pub enum Stage {
+pub enum Transform {
     /// May drop the rows whose value in a column does not pass.
     KeyFilter(usize, KeyFilter),
     Filter(Expr),
@@ -33,10 +33,10 @@ pub enum Stage {
 
 /// The state of one task.
 pub struct Driver {
-    stages: Vec<Arc<Stage>>,
-    /// For each stage, the number of chunks that will skip it.
+    transforms: Vec<Arc<Transform>>,
+    /// For each transform, the number of chunks that will skip it.
     skips: Vec<u8>,
-    /// The work that is left, each with the number of its stage. The last is next.
+    /// The work that is left, each with the number of its transform. The last is next.
     pending: Vec<(usize, Work)>,
 }
 
@@ -46,21 +46,21 @@ enum Work {
 }
 
 impl Driver {
-    pub fn new(stages: Vec<Arc<Stage>>) -> Driver {
-        Driver { skips: vec![0; stages.len()], stages, pending: Vec::new() }
+    pub fn new(transforms: Vec<Arc<Transform>>) -> Driver {
+        Driver { skips: vec![0; transforms.len()], transforms, pending: Vec::new() }
     }
 
     pub fn is_idle(&self) -> bool {
         self.pending.is_empty()
     }
 
-    /// Takes the next input, which has passed so many stages already.
+    /// Takes the next input, which has passed so many transforms already.
     pub fn feed(&mut self, chunk: Chunk, passed: usize) {
         assert!(self.is_idle(), "chunks keep their order");
         self.pending.push((passed, Work::Chunk(chunk)));
     }
 
-    /// Does a bounded amount of work. Returns the chunk that has passed the last stage, if one has. It is not empty.
+    /// Does a bounded amount of work. Returns the chunk that has passed the last transform, if one has. It is not empty.
     pub fn step(&mut self, ctx: &EvalContext<'_>) -> SqlResult<Option<Chunk>> {
         let Some((mut number, mut work)) = self.pending.pop() else { return Ok(None) };
         loop {
@@ -74,10 +74,10 @@ impl Driver {
                     continue;
                 }
             };
-            let outcome = match self.stages.get(number).map(|stage| &**stage) {
+            let outcome = match self.transforms.get(number).map(|transform| &**transform) {
                 None if !chunk.is_oversized() => return Ok(Some(chunk)),
                 None => None,
-                Some(stage) => match apply(stage, &chunk, &mut self.skips[number], ctx) {
+                Some(transform) => match apply(transform, &chunk, &mut self.skips[number], ctx) {
                     Err(error) if chunk.len == 1 => return Err(error),
                     outcome => outcome.ok(),
                 },
@@ -94,22 +94,22 @@ impl Driver {
 }
 
 /// `None` if the chunk passes as it is.
-fn apply(stage: &Stage, chunk: &Chunk, skips: &mut u8, ctx: &EvalContext<'_>) -> SqlResult<Option<Work>> {
-    Ok(match stage {
-        Stage::KeyFilter(..) if *skips > 0 => {
+fn apply(transform: &Transform, chunk: &Chunk, skips: &mut u8, ctx: &EvalContext<'_>) -> SqlResult<Option<Work>> {
+    Ok(match transform {
+        Transform::KeyFilter(..) if *skips > 0 => {
             *skips -= 1;
             None
         }
-        Stage::KeyFilter(column, filter) => filter.select(&chunk.columns[*column]).map(|rows| {
+        Transform::KeyFilter(column, filter) => filter.select(&chunk.columns[*column]).map(|rows| {
             *skips = if rows.len() * 8 > chunk.len * 7 { SKIPPED_CHUNKS } else { 0 };
             Work::Chunk(chunk.select(&Arc::new(rows)))
         }),
-        Stage::Filter(condition) => Some(Work::Chunk(chunk.select(&Evaluator::new(chunk, ctx).filter(condition)?))),
-        Stage::Project(exprs) => Some(Work::Chunk(Evaluator::new(chunk, ctx).project(exprs.iter())?)),
-        Stage::Join(join) => Some(Work::Probe(join.clone(), join.start(chunk, ctx)?)),
-        Stage::Divide(rows_max) if chunk.len > *rows_max => return Err(oversized()),
-        Stage::Divide(_) => None,
-        Stage::Count(rows) => {
+        Transform::Filter(condition) => Some(Work::Chunk(chunk.select(&Evaluator::new(chunk, ctx).filter(condition)?))),
+        Transform::Project(exprs) => Some(Work::Chunk(Evaluator::new(chunk, ctx).project(exprs.iter())?)),
+        Transform::Join(join) => Some(Work::Probe(join.clone(), join.start(chunk, ctx)?)),
+        Transform::Divide(rows_max) if chunk.len > *rows_max => return Err(oversized()),
+        Transform::Divide(_) => None,
+        Transform::Count(rows) => {
             rows.fetch_add(chunk.len as u64, Relaxed);
             None
         }

@@ -1,10 +1,10 @@
-//! The stages of a restore, which run one after another.
+//! The phases of a restore, which run one after another.
 //!
 //! A storage is loaded layer by layer, the oldest backup first. If it has a [`Delta`], the layers of its sources come before
 //! its own, each up to the time of its delta. A storage that is restored as a branch skips those. Instead the loading of its
 //! source stops at that time, and the two are linked.
 //!
-//! Storages that need the same sequence of layers form a *group*, and share their stages.
+//! Storages that need the same sequence of layers form a *group*, and share their phases.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use crate::delta;
 use crate::protocol::Relocation;
 use crate::relocation::relocation_of;
 
-pub(super) enum Stage<'a> {
+pub(super) enum Phase<'a> {
     Load(Loading<'a>),
     /// Links storages to the present rows of their sources. The deltas have the new storage ids.
     Link(Vec<Delta>),
@@ -26,15 +26,15 @@ pub(super) enum Stage<'a> {
 pub(super) struct Loading<'a> {
     pub backup: &'a str,
     pub files: Vec<&'a DataFile>,
-    /// The versions up to this timestamp were loaded by an earlier stage.
+    /// The versions up to this timestamp were loaded by an earlier phase.
     pub after: Option<u64>,
     pub at: u64,
-    /// No earlier stage writes or links the storages.
+    /// No earlier phase writes or links the storages.
     pub is_first: bool,
     pub rows: Arc<Rows>,
 }
 
-/// The rows that a stage takes from its files.
+/// The rows that a phase takes from its files.
 pub(super) enum Rows {
     /// Sorted by the old storage id.
     Own(Vec<Relocation>),
@@ -62,21 +62,21 @@ struct Group {
     links: BTreeMap<u64, Vec<Delta>>,
 }
 
-/// The stages that restore the time `at`. `relocations` are sorted by the old storage id.
-pub(super) fn stages<'a>(chain: &[(&'a str, &'a Manifest)], relocations: &[Relocation], at: u64) -> Vec<Stage<'a>> {
-    let mut stages = Vec::new();
+/// The phases that restore the time `at`. `relocations` are sorted by the old storage id.
+pub(super) fn phases<'a>(chain: &[(&'a str, &'a Manifest)], relocations: &[Relocation], at: u64) -> Vec<Phase<'a>> {
+    let mut phases = Vec::new();
     for (key, group) in groups(chain, relocations) {
-        let first = stages.len();
+        let first = phases.len();
         for (depth, mut inherited) in group.inherited.into_iter().rev() {
             inherited.sort_by_key(|(delta, _)| delta.source);
-            add_layers(&mut stages, chain, Rows::Inherited(inherited), key.times[depth], BTreeMap::new());
+            add_layers(&mut phases, chain, Rows::Inherited(inherited), key.times[depth], BTreeMap::new());
         }
-        add_layers(&mut stages, chain, Rows::Own(group.own), at, group.links);
-        if let Some(Stage::Load(loading)) = stages.get_mut(first) {
+        add_layers(&mut phases, chain, Rows::Own(group.own), at, group.links);
+        if let Some(Phase::Load(loading)) = phases.get_mut(first) {
             loading.is_first = key.generation == 0;
         }
     }
-    stages
+    phases
 }
 
 fn groups(chain: &[(&str, &Manifest)], relocations: &[Relocation]) -> BTreeMap<GroupKey, Group> {
@@ -122,9 +122,9 @@ fn groups(chain: &[(&str, &Manifest)], relocations: &[Relocation]) -> BTreeMap<G
     groups
 }
 
-/// Adds the stages that load `rows` as of `at`, and that make each of the `links` when the rows have reached its time.
+/// Adds the phases that load `rows` as of `at`, and that make each of the `links` when the rows have reached its time.
 fn add_layers<'a>(
-    stages: &mut Vec<Stage<'a>>,
+    phases: &mut Vec<Phase<'a>>,
     chain: &[(&'a str, &'a Manifest)],
     rows: Rows,
     at: u64,
@@ -135,19 +135,19 @@ fn add_layers<'a>(
     for (position, &(backup, manifest)) in chain.iter().enumerate() {
         let load = |layer: Layer, after: Option<u64>, at: u64| {
             let files = manifest.files_of(layer).filter(|file| rows.are_in(file)).collect();
-            Stage::Load(Loading { backup, files, after, at, is_first: false, rows: rows.clone() })
+            Phase::Load(Loading { backup, files, after, at, is_first: false, rows: rows.clone() })
         };
-        stages.push(load(Layer::Base, None, at));
+        phases.push(load(Layer::Base, None, at));
         // A link at the start of the next backup may need that one's base layer.
         let later = chain.get(position + 1).map(|(_, next)| links.split_off(&next.since)).unwrap_or_default();
         let mut after = None;
         for (time, deltas) in std::mem::replace(&mut links, later) {
             if time > manifest.since {
-                stages.push(load(Layer::History, after.replace(time), time));
+                phases.push(load(Layer::History, after.replace(time), time));
             }
-            stages.push(Stage::Link(deltas));
+            phases.push(Phase::Link(deltas));
         }
-        stages.push(load(Layer::History, after, at));
+        phases.push(load(Layer::History, after, at));
     }
 }
 

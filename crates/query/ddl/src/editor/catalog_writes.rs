@@ -13,7 +13,7 @@ use types::Oid;
 use crate::DdlContext;
 
 #[derive(Default)]
-pub struct StagedRows {
+pub struct CatalogWrites {
     locks: BTreeMap<Key, LockMode>,
     writes: BTreeMap<Key, Option<Bytes>>,
     /// The descriptors in `writes`.
@@ -24,7 +24,7 @@ pub struct StagedRows {
     temporary_storage: BTreeMap<TableId, bool>,
 }
 
-impl StagedRows {
+impl CatalogWrites {
     pub(super) fn descriptors(&self) -> &BTreeSet<DescriptorId> {
         &self.changed
     }
