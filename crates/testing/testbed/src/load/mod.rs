@@ -7,7 +7,7 @@ mod workload;
 
 pub use self::bank::Bank;
 pub use self::client::{client, psql};
-pub use self::pgbench::{Pgbench, Progress, Running, Summary};
+pub use self::pgbench::{Pgbench, Progress, Running};
 pub use self::workload::{Load, checked, init, servers};
 
 /// The SQLSTATEs of conflicts between transactions, which a client is expected to retry.

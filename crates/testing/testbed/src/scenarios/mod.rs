@@ -6,10 +6,10 @@
 mod bed;
 mod bench;
 mod branch;
-mod contention;
 mod damage;
 mod encryption;
 mod footprint;
+mod hotkey;
 mod nemesis;
 mod outage;
 mod regions;
@@ -74,7 +74,6 @@ pub enum Scenario {
         count: u32,
     },
     Pgbench(transactions::PgbenchArguments),
-    Contention(contention::Arguments),
     Views(views::Arguments),
     Groups(bench::groups::Arguments),
     /// Update one row while all three nodes read it
@@ -136,10 +135,9 @@ pub fn run(scenario: Scenario, options: Options, binary: PathBuf, base_port: Opt
         Scenario::Idle(arguments) => footprint::idle(&bed, &arguments),
         Scenario::Connections { count } => footprint::connections(&bed, count),
         Scenario::Pgbench(arguments) => transactions::pgbench(&bed, &arguments),
-        Scenario::Contention(arguments) => contention::compare(&bed, &arguments),
         Scenario::Groups(arguments) => bench::groups::run(&bed, &arguments),
         Scenario::Views(arguments) => views::run(&bed, &arguments),
-        Scenario::Hotkey { seconds, reads } => contention::hotkey(&bed, seconds, reads),
+        Scenario::Hotkey { seconds, reads } => hotkey::run(&bed, seconds, reads),
         Scenario::ReadCommitted { scale } => transactions::read_committed(&bed, scale),
         Scenario::Rounds => transactions::rounds(&bed),
         Scenario::Rewrite(arguments) => rewrite::run(&bed, &arguments),

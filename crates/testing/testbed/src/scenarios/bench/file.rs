@@ -103,7 +103,9 @@ impl Case {
                 Step::Restart => comparison.sides.restart()?,
                 Step::Clients(count) => clients = *count,
                 Step::Pgbench(given) => flags = given,
-                Step::Time(name) => drop(comparison.timed(&row(name), options.rounds, sorted)?),
+                Step::Time(name) => {
+                    comparison.timed(&row(name), options.rounds, sorted)?;
+                }
                 Step::Once(name) => {
                     comparison.with_memory(&row(name), || comparison.timed(&row(name), 1, sorted))?;
                 }

@@ -5,9 +5,9 @@
 mod backup;
 mod comparison;
 mod cost;
+mod distribution;
 mod file;
 pub mod groups;
-mod large;
 mod options;
 mod server;
 mod sides;
@@ -21,7 +21,6 @@ use std::path::{Path, PathBuf};
 use self::comparison::{Comparison, Totals};
 use self::file::Case;
 use self::options::Options;
-pub use self::server::{Server, create_database};
 use self::sides::Setup;
 use super::bed::Bed;
 use crate::error::{Context, Error, Result};
@@ -31,15 +30,14 @@ const FOLDER: &str = "sql-tests/benchmarks";
 
 type Function = fn(&Comparison) -> Result<()>;
 
-const FUNCTIONS: [(&str, Function); 8] = [
+const FUNCTIONS: [(&str, Function); 7] = [
     ("pgbench", transactions::pgbench),
     ("sysbench", transactions::sysbench),
     ("tpcc", transactions::tpcc),
     ("tpch", tpch::run),
     ("spread", spread::run),
     ("backup", backup::run),
-    ("large-copy", large::copy),
-    ("distribution", large::distribution),
+    ("distribution", distribution::run),
 ];
 
 /// Run the same workloads on Cairn and on PostgreSQL, in alternation. A ratio above 1 means that Cairn is faster
@@ -51,7 +49,7 @@ const FUNCTIONS: [(&str, Function); 8] = [
 #[derive(clap::Args)]
 #[group(skip)]
 pub struct Arguments {
-    /// pgbench, sysbench, tpcc, tpch, spread, backup, large-copy, distribution, the name of a file in sql-tests/benchmarks,
+    /// pgbench, sysbench, tpcc, tpch, spread, backup, distribution, the name of a file in sql-tests/benchmarks,
     /// or a path that ends in .sql. Each gets new servers
     #[arg(value_name = "BENCHMARK", default_values = ["pgbench", "scan", "bulk", "sysbench", "orm", "queue", "spread"])]
     benchmarks: Vec<String>,

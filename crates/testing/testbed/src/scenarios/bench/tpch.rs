@@ -2,13 +2,10 @@
 
 use std::path::Path;
 use std::process::Command;
-use std::time::Instant;
-
-use workloads::percentile;
 
 use super::comparison::{Comparison, FIRST_RUN};
 use super::server::Server;
-use crate::error::{Context, Result, ensure};
+use crate::error::{Context, Result};
 use crate::load::psql;
 use crate::report::{RATIO, geometric_mean};
 use crate::system::job::{self, Job};
@@ -48,7 +45,7 @@ pub fn run(comparison: &Comparison) -> Result<()> {
             bed.record("tpch-worst", column, ratios.into_iter().fold(f64::INFINITY, f64::min), "");
         }
     }
-    comparison.unless_failed("tpch-point-read", point_reads_beside_queries(comparison)).map(drop)
+    Ok(())
 }
 
 pub(super) fn generate(scale: &str, data: &Path) -> Result<()> {
@@ -66,28 +63,6 @@ pub(super) fn load(server: &Server, data: &Path) -> Result<()> {
     server.run("create index on lineitem (l_partkey, l_suppkey)")?;
     server.run("create index on orders (o_custkey)")?;
     server.run("vacuum analyze").map(drop)
-}
-
-/// Measures Cairn's latency for one client that reads customers by key, while another runs each query once.
-fn point_reads_beside_queries(comparison: &Comparison) -> Result<()> {
-    let session = comparison.sides.cairn.session()?;
-    let read = session.prepare("select c_name from customer where c_custkey = $1")?;
-    let mut queries =
-        Job::start(psql(&comparison.sides.cairn.url()).args(statements("select").flat_map(|query| ["-c", query])))?;
-    let mut latencies = Vec::new();
-    while queries.is_running()? {
-        let began = Instant::now();
-        session.execute_prepared(&read, comparison.bed.random(1..1000))?;
-        latencies.push(began.elapsed());
-    }
-    queries.finish()?;
-    ensure(!latencies.is_empty(), "the queries ended before the first read")?;
-    latencies.sort_unstable();
-    for percent in [50, 99] {
-        let milliseconds = percentile(&latencies, percent).as_secs_f64() * 1000.0;
-        comparison.detail(&format!("tpch-point-read-p{percent}"), None, milliseconds, "ms");
-    }
-    Ok(())
 }
 
 #[cfg(test)]

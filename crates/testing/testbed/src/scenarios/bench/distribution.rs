@@ -1,59 +1,16 @@
-//! A very large COPY, and the distribution of large queries over the nodes.
-
-use std::cell::RefCell;
-use std::fs::File;
-use std::io::{BufWriter, Write};
-use std::path::Path;
-use std::time::Instant;
-
-use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+//! The distribution of large queries over the nodes.
 
 use super::comparison::Comparison;
 use crate::error::{Error, Result};
-use crate::system::{procfs, wait};
-
-/// So many rows of 512 bytes make 2 GiB.
-const COPIED_ROWS: u64 = 1 << 22;
+use crate::system::procfs;
 
 const DISTRIBUTED: [(&str, &str); 2] = [
     ("aggregate", "select k % 100, count(*), sum(id) from facts group by 1 order by 1"),
     ("join", "select count(*), sum(a.id - b.id) from facts a join others b on a.k = b.k"),
 ];
 
-/// One COPY into an existing table, with the first scan after it, which waits for any work that is left.
-pub fn copy(comparison: &Comparison) -> Result<()> {
-    let path = comparison.bed.dir().join("rows");
-    write_rows(&path, comparison.options.rows(COPIED_ROWS))?;
-    comparison.prepare("create table loaded (id bigint primary key, payload text)")?;
-    let until_commit = RefCell::new(Vec::new());
-    comparison.duration_and_memory("copy-and-count", |server| {
-        let (session, began) = (server.session()?, Instant::now());
-        session.copy("copy loaded from stdin", File::open(&path)?)?;
-        until_commit.borrow_mut().push(began.elapsed().as_secs_f64() * 1000.0);
-        session.rows("select count(*) from loaded")
-    })?;
-    if let [postgres, cairn] = until_commit.take()[..] {
-        comparison.detail("copy-until-commit", Some(postgres), cairn, "ms");
-    }
-    Ok(())
-}
-
-/// Each row has its number, and 100 random hexadecimal digits five times.
-fn write_rows(path: &Path, count: u64) -> Result<()> {
-    let (mut file, mut rng) = (BufWriter::new(File::create(path)?), SmallRng::seed_from_u64(0));
-    for number in 0..count {
-        wait::check_interrupt()?;
-        let digits = rng.random::<[u8; 100]>().map(|byte| b"0123456789abcdef"[usize::from(byte % 16)]);
-        write!(file, "{number:010}\t")?;
-        file.write_all(&digits.repeat(5))?;
-        file.write_all(b"\n")?;
-    }
-    Ok(file.flush()?)
-}
-
 /// Meant for three nodes. The traffic is all that crosses the loopback interface, which only root has to itself.
-pub fn distribution(comparison: &Comparison) -> Result<()> {
+pub fn run(comparison: &Comparison) -> Result<()> {
     let rows = comparison.options.rows(1_000_000);
     for table in ["facts", "others"] {
         comparison.prepare(&format!("create table {table} (id int primary key, k bigint)"))?;
