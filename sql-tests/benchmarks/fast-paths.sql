@@ -263,8 +263,8 @@ UPDATE t SET b = b + 1 WHERE id = :id;
 INSERT INTO history VALUES (:id);
 COMMIT;
 
--- case: direct insert
--- off: cairn.disabled_fast_paths=direct insert
+-- case: direct write, INSERT
+-- off: cairn.disabled_fast_paths=direct write
 CREATE TABLE w (LIKE t INCLUDING ALL);
 -- time:
 \timing off
@@ -274,8 +274,8 @@ INSERT INTO w SELECT i, i, i FROM generate_series(1, 100000) i;
 \timing off
 ROLLBACK;
 
--- case: direct delete
--- off: cairn.disabled_fast_paths=direct delete
+-- case: direct write, DELETE
+-- off: cairn.disabled_fast_paths=direct write
 -- time:
 \timing off
 BEGIN;
@@ -284,8 +284,8 @@ DELETE FROM t;
 \timing off
 ROLLBACK;
 
--- case: direct index build
--- off: cairn.disabled_fast_paths=direct index build
+-- case: direct write, CREATE INDEX
+-- off: cairn.disabled_fast_paths=direct write
 -- time:
 \timing off
 BEGIN;
@@ -330,8 +330,8 @@ INSERT INTO w SELECT generate_series(1, 1000);
 \timing off
 ROLLBACK;
 
--- case: unlocked insert
--- off: cairn.disabled_fast_paths=unlocked insert
+-- case: implicit lock, INSERT
+-- off: cairn.disabled_fast_paths=implicit lock
 CREATE TABLE w (LIKE t INCLUDING ALL);
 -- time:
 \timing off
@@ -341,8 +341,8 @@ INSERT INTO w SELECT i, i, i FROM generate_series(1, 100000) i;
 \timing off
 ROLLBACK;
 
--- case: unlocked delete
--- off: cairn.disabled_fast_paths=unlocked delete
+-- case: implicit lock, DELETE
+-- off: cairn.disabled_fast_paths=implicit lock
 CREATE UNIQUE INDEX ON t (b);
 -- time:
 \timing off

@@ -78,19 +78,14 @@ fast_paths! {
     GlobalRead: "global read", 1;
     BeginWithLock: "begin with lock", 1;
     RowIdSlice: "row id slice", 1;
-    // Rows in the batch. Fewer gain nothing, and their keys mostly need locks.
-    DirectInsert: "direct insert", 64;
-    DirectDelete: "direct delete", 1;
-    DirectIndexBuild: "direct index build", 1;
+    DirectWrite: "direct write", 1;
     // Rows in the batch. Fewer are encoded in the time that the change of threads takes.
     ParallelLoad: "parallel load", 256;
     CheckAtCommit: "check at commit", 1;
     // Uniqueness checks of one statement and its triggers.
     PostponedClaim: "postponed claim", 5;
-    // The locks that would be held otherwise.
-    UnlockedInsert: "unlocked insert", 1001;
-    // The locks that the transaction holds.
-    UnlockedDelete: "unlocked delete", 1001;
+    // The locks that the transaction would hold otherwise.
+    ImplicitLock: "implicit lock", 1001;
     BatchedCounter: "batched counter", 1;
     AdjacentRanges: "adjacent ranges", 1;
     // Keys in the write buffer.

@@ -88,7 +88,7 @@ impl BufferedWrites<'_> {
     /// lock and read them.
     pub async fn may_insert_unlocked(self, keys: &[&[u8]]) -> TxnResult<bool> {
         let core = self.core();
-        let threshold = core.fast_paths.threshold(FastPath::UnlockedInsert).filter(|_| !core.is_speculative());
+        let threshold = core.fast_paths.threshold(FastPath::ImplicitLock).filter(|_| !core.is_speculative());
         let Some(threshold) = threshold else { return Ok(false) };
         let (mut unknown, mut are_all_owned) = (Vec::new(), true);
         let at = {
@@ -116,7 +116,7 @@ impl BufferedWrites<'_> {
         let are_absent = unknown.is_empty() || Box::pin(core.are_absent(&unknown, at)).await?;
         let are_free = are_absent && (are_all_owned || self.txn.locks().lock_implicitly(keys).await?);
         if are_free && !keys.is_empty() {
-            core.fast_paths.count(FastPath::UnlockedInsert);
+            core.fast_paths.count(FastPath::ImplicitLock);
             let inserts = &mut core.state.lock().inserts;
             inserts.checked_at = Some(inserts.checked_at.map_or(at, |earlier| earlier.min(at)));
             inserts.implicit += if are_all_owned { 0 } else { keys.len() };

@@ -21,19 +21,22 @@ use crate::batch::COMPUTED_BYTES;
 use crate::large_values::ValueWriter;
 use crate::{Batch, Context, may_wait};
 
-/// The direct path for a batch of this many rows of a statement that needs `steps`.
-pub(super) fn path(ctx: &Context, node: &Modify, steps: WriteSteps, mut rows: usize) -> Option<FastPath> {
-    let path = match node.operation {
-        Operation::Insert(_) | Operation::Load => FastPath::DirectInsert,
+/// Fewer inserted rows gain nothing, and their keys mostly need locks.
+const INSERTED_ROWS_MIN: usize = 64;
+
+/// Whether a batch of this many rows of a statement that needs `steps` is written directly.
+pub(super) fn applies(ctx: &Context, node: &Modify, steps: WriteSteps, rows: usize) -> bool {
+    let paths = ctx.fast_paths();
+    let is_worthwhile = match node.operation {
+        Operation::Insert(_) | Operation::Load => rows >= INSERTED_ROWS_MIN || paths.are_eager(),
+        // Only the pipeline takes explicit locks on the keys that the rows free.
         Operation::Delete if steps.has_any(WriteStep::UniqueEntries) => {
-            rows = rows.max(ctx.txn().locks().count());
-            FastPath::UnlockedDelete
+            paths.allow(FastPath::ImplicitLock, rows.max(ctx.txn().locks().count()))
         }
-        Operation::Delete => FastPath::DirectDelete,
-        Operation::BuildIndex(_) => FastPath::DirectIndexBuild,
-        Operation::Update(_) | Operation::Merge(_) => return None,
+        Operation::Delete | Operation::BuildIndex(_) => true,
+        Operation::Update(_) | Operation::Merge(_) => false,
     };
-    (ctx.fast_paths().allow(path, rows) && steps.permit(path)).then_some(path)
+    is_worthwhile && paths.allow(FastPath::DirectWrite, rows) && steps.permit(FastPath::DirectWrite, &node.operation)
 }
 
 /// Whether the transaction consists of the insertion of one row, with no check but uniqueness after its statement.
@@ -44,7 +47,7 @@ pub(super) fn may_check_at_commit(ctx: &Context, node: &Modify, steps: WriteStep
     let steps = steps - WriteStep::IndirectReferences.when(ctx.shared.discards_errors);
     ctx.shared.autocommit
         && matches!((&node.operation, &node.input.node), (Operation::Insert(_), Node::Values { rows }) if rows.len() == 1)
-        && steps.permit(FastPath::CheckAtCommit)
+        && steps.permit(FastPath::CheckAtCommit, &node.operation)
         && !node.returning.iter().any(may_wait)
         && ctx.fast_paths().is_enabled(FastPath::CheckAtCommit)
 }
@@ -53,7 +56,8 @@ pub(super) fn may_check_at_commit(ctx: &Context, node: &Modify, steps: WriteStep
 pub fn expected_path(ctx: &Context, node: &Modify) -> SqlResult<Option<FastPath>> {
     let steps = WritePlan::of(ctx, &node.table)?.steps.for_statement(node);
     let at_commit = may_check_at_commit(ctx, node, steps).then_some(FastPath::CheckAtCommit);
-    Ok(at_commit.or_else(|| path(ctx, node, steps, node.input.rows.ceil() as usize)))
+    Ok(at_commit
+        .or_else(|| applies(ctx, node, steps, node.input.rows.ceil() as usize).then_some(FastPath::DirectWrite)))
 }
 
 /// Writes a batch of locked, distinct input rows. Returns them, without an effect, if they need the whole pipeline.
@@ -207,6 +211,7 @@ async fn try_delete(ctx: &Context, plan: &WritePlan, rows: Batch) -> SqlResult<O
         {
             return Ok(Some(rows));
         }
+        ctx.fast_paths().count(FastPath::ImplicitLock);
     }
     let deletion = PackedWrite { changes_key: true, ..PackedWrite::default() };
     ctx.txn().writes().put_batch(ctx.snapshot(), keys.iter().map(|key| (bytes.get(key), deletion)))?;

@@ -422,11 +422,13 @@ impl Modification {
 
     /// Returns the rows if they need the whole pipeline.
     async fn write_directly(&mut self, ctx: &Context, rows: Batch) -> SqlResult<Option<Batch>> {
-        let Some(path) = direct::path(ctx, &self.node, self.steps, rows.len()) else { return Ok(Some(rows)) };
+        if !direct::applies(ctx, &self.node, self.steps, rows.len()) {
+            return Ok(Some(rows));
+        }
         let count = rows.len() as u64;
         let declined = Box::pin(direct::try_write(ctx, &self.node, &self.writer, rows)).await?;
         if declined.is_none() {
-            ctx.fast_paths().count(path);
+            ctx.fast_paths().count(FastPath::DirectWrite);
             self.count += count;
         }
         Ok(declined)

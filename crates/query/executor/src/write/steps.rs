@@ -65,7 +65,7 @@ pub(crate) struct WriteSteps(u32);
 impl WriteSteps {
     /// Whether a write that needs these steps may take the path.
     #[inline]
-    pub fn permit(self, path: FastPath) -> bool {
+    pub fn permit(self, path: FastPath, operation: &Operation) -> bool {
         use WriteStep::{
             Bounds, Checks, ComputedEntries, Entries, Generated, IndirectReferences, NotNull, Policies, PrimaryKey,
             Published, Referenced, References, RefusedUpdates, Returning, UniqueEntries,
@@ -73,15 +73,18 @@ impl WriteSteps {
         let storage = NotNull | PrimaryKey | Entries | RefusedUpdates;
         let references = References | IndirectReferences;
         // A path accepts the steps that it runs or leaves in place, and those that its kind of write never reaches.
-        let accepted = match path {
-            FastPath::UnreadValue => {
+        let accepted = match (path, operation) {
+            (FastPath::UnreadValue, _) => {
                 storage | UniqueEntries | ComputedEntries | Generated | Checks | references | Referenced | Returning
             }
-            FastPath::DirectInsert => storage | UniqueEntries | Referenced | Published,
-            FastPath::DirectDelete => storage | Bounds | Generated | Checks | references,
-            FastPath::UnlockedDelete => storage | Bounds | Generated | Checks | references | UniqueEntries,
-            FastPath::DirectIndexBuild => Entries | UniqueEntries,
-            FastPath::CheckAtCommit => {
+            (FastPath::DirectWrite, Operation::Insert(_) | Operation::Load) => {
+                storage | UniqueEntries | Referenced | Published
+            }
+            (FastPath::DirectWrite, Operation::Delete) => {
+                storage | UniqueEntries | Bounds | Generated | Checks | references
+            }
+            (FastPath::DirectWrite, Operation::BuildIndex(_)) => Entries | UniqueEntries,
+            (FastPath::CheckAtCommit, _) => {
                 storage
                     | UniqueEntries
                     | ComputedEntries
@@ -94,7 +97,7 @@ impl WriteSteps {
                     | Returning
                     | Published
             }
-            _ => unreachable!("{path:?} skips no step"),
+            _ => unreachable!("{path:?} skips no step of this operation"),
         };
         (self - accepted).0 == 0
     }

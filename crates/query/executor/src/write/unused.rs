@@ -16,7 +16,7 @@ use crate::Context;
 pub(super) fn unused_columns(ctx: &Context, node: &Modify) -> SqlResult<BTreeSet<usize>> {
     let plan = WritePlan::of(ctx, &node.table)?;
     let applies = matches!(node.operation, Operation::Update(_) | Operation::Delete)
-        && plan.steps.for_statement(node).permit(FastPath::UnreadValue)
+        && plan.steps.for_statement(node).permit(FastPath::UnreadValue, &node.operation)
         && matches!(&node.input.node, Node::Scan(scan) if scan.columns.starts_with(&plan.format().columns));
     if !applies {
         return Ok(BTreeSet::new());

@@ -4,6 +4,7 @@
 //! stored, so the rows and the first error are those of the serial path.
 
 use env::{FastPath, Pipeline};
+use planner::plan::write::Operation;
 use sqlstate::{SqlError, SqlResult};
 
 use super::Modification;
@@ -19,7 +20,6 @@ pub struct WriteQueue {
 }
 
 struct Queued {
-    path: FastPath,
     encoded: SqlResult<EncodedRows>,
     /// The CONTEXT line of its errors.
     context: Option<String>,
@@ -32,19 +32,18 @@ impl WriteQueue {
 }
 
 impl Modification {
-    /// The direct path of a batch that is worth another thread. The first batch is not, because it may be the only one.
-    fn queued_path(&self, ctx: &Context, rows: usize) -> Option<FastPath> {
+    /// Whether a batch is worth encoding on another thread. The first one is not, because it may be the only one.
+    fn is_queued(&self, ctx: &Context, rows: usize) -> bool {
         let paths = ctx.fast_paths();
-        if !paths.allow(FastPath::ParallelLoad, rows) || self.count == 0 && !paths.are_eager() {
-            return None;
-        }
-        let path = direct::path(ctx, &self.node, self.steps, rows);
-        path.filter(|path| matches!(path, FastPath::DirectInsert | FastPath::DirectIndexBuild))
+        paths.allow(FastPath::ParallelLoad, rows)
+            && (self.count > 0 || paths.are_eager())
+            && !matches!(self.node.operation, Operation::Delete)
+            && direct::applies(ctx, &self.node, self.steps, rows)
     }
 
     /// Whether the input may be computed ahead of the writes, from a batch of this many rows on.
     pub(super) fn may_read_ahead(&self, ctx: &Context, rows: usize) -> bool {
-        self.queued_path(ctx, rows).is_some()
+        self.is_queued(ctx, rows)
             && !(self.needs_single_rows() || self.node.input.may_run_statements())
             && !self.subplans.scope.writes.is_shared()
     }
@@ -77,11 +76,11 @@ impl Modification {
         if queue.has_outdated_row_ids {
             self.flush(ctx, queue).await?;
         }
-        if let Some(path) = self.queued_path(ctx, rows.len()) {
+        if self.is_queued(ctx, rows.len()) {
             match Encoding::of(ctx, &self.node, &self.writer, rows) {
                 Ok(encoding) => {
                     ctx.fast_paths().count(FastPath::ParallelLoad);
-                    queue.jobs.start(encoding.bytes(), move || Queued { path, encoded: encoding.run(), context });
+                    queue.jobs.start(encoding.bytes(), move || Queued { encoded: encoding.run(), context });
                     while queue.jobs.is_full() {
                         self.store_next(ctx, queue).await?;
                     }
@@ -104,8 +103,8 @@ impl Modification {
     }
 
     async fn store_next(&mut self, ctx: &Context, queue: &mut WriteQueue) -> SqlResult<()> {
-        let Some(Queued { path, encoded, context }) = queue.jobs.next().await else { return Ok(()) };
-        let outcome = Box::pin(self.store_encoded(ctx, path, encoded, &mut queue.has_outdated_row_ids)).await;
+        let Some(Queued { encoded, context }) = queue.jobs.next().await else { return Ok(()) };
+        let outcome = Box::pin(self.store_encoded(ctx, encoded, &mut queue.has_outdated_row_ids)).await;
         if outcome.is_err() {
             queue.jobs.clear();
         }
@@ -115,7 +114,6 @@ impl Modification {
     async fn store_encoded(
         &mut self,
         ctx: &Context,
-        path: FastPath,
         encoded: SqlResult<EncodedRows>,
         has_outdated_row_ids: &mut bool,
     ) -> SqlResult<()> {
@@ -125,11 +123,12 @@ impl Modification {
         let declined =
             if *has_outdated_row_ids { Some(encoded.rows) } else { encoded.store(ctx, &self.writer).await? };
         let Some(rows) = declined else {
-            ctx.fast_paths().count(path);
+            ctx.fast_paths().count(FastPath::DirectWrite);
             self.count += count as u64;
             return Ok(());
         };
-        *has_outdated_row_ids = path == FastPath::DirectInsert && self.writer.root.width > self.writer.root.visible;
+        let inserts = matches!(self.node.operation, Operation::Insert(_) | Operation::Load);
+        *has_outdated_row_ids = inserts && self.writer.root.width > self.writer.root.visible;
         add_rows(&mut self.rows, rows);
         self.process(ctx, count, &mut Batch::default()).await
     }
