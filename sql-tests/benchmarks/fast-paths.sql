@@ -108,8 +108,8 @@ ANALYZE t;
 -- time:
 SELECT count(*) FROM t x JOIN t y ON y.b = x.b;
 
--- case: sorted list
--- off: cairn.disabled_fast_paths=sorted list
+-- case: specialised expression, list
+-- off: cairn.disabled_fast_paths=specialised expression
 -- time:
 PREPARE search(int[]) AS SELECT count(*) FROM generate_series(1, 20000) g WHERE g = ANY ($1);
 EXECUTE search(array_fill(7, '{500}'));
@@ -460,8 +460,8 @@ CREATE TABLE w AS SELECT i, md5(i::text) FROM generate_series(1, 200000) i;
 \timing off
 DROP TABLE w;
 
--- case: folded expression
--- off: cairn.disabled_fast_paths=folded expression
+-- case: specialised expression, parameter
+-- off: cairn.disabled_fast_paths=specialised expression
 -- time:
 PREPARE search(text) AS SELECT count(*) FROM generate_series(1, 50000) g WHERE g > length(md5(repeat($1, 20)));
 EXECUTE search('word');

@@ -56,8 +56,7 @@ fast_paths! {
     Pipeline: "pipeline", 2000;
     // Estimated rows. Fewer are read in the time that the requests to the other nodes take.
     ReplicaScan: "replica scan", 100_000;
-    // Values in the list.
-    SortedList: "sorted list", 9;
+    SpecialisedExpression: "specialised expression", 1;
     // Estimated outer rows. With fewer, no values are expected to repeat.
     SubqueryMemo: "subquery memo", 20;
     CallMemo: "call memo", 1;
@@ -100,7 +99,6 @@ fast_paths! {
     // Bytes of a new table or index, which then exceeds one request.
     WriteAhead: "write ahead", 512 << 10;
     Branch: "branch", 1;
-    FoldedExpression: "folded expression", 1;
     MembershipBatch: "membership batch", 1;
     CteIndex: "CTE index", 1;
     PreparedKey: "prepared key", 1;

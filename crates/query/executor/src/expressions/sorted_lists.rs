@@ -11,9 +11,16 @@ use crate::eval::immediate_value;
 use planner::plan::JoinKey;
 use planner::plan::expression::{boolean, is_row_free, reads_settings};
 
+/// Fewer values are compared in the time that a binary search takes.
+const VALUES_MIN: usize = 9;
+
+fn is_long(values: usize, ctx: &Context) -> bool {
+    values >= if ctx.fast_paths().are_eager() { 1 } else { VALUES_MIN }
+}
+
 pub fn may_be_long(expr: &Expr, ctx: &Context) -> bool {
     match expr {
-        Expr::InList { list, .. } => ctx.fast_paths().allow(FastPath::SortedList, list.len()),
+        Expr::InList { list, .. } => is_long(list.len(), ctx),
         Expr::AnyAll { quantifier, .. } => *quantifier != Quantifier::AnyOfSorted,
         _ => false,
     }
@@ -41,11 +48,11 @@ pub fn sort_lists(expr: &mut Expr, may_read_settings: bool, ctx: &Context) {
     let (Some((element, values)), Some(equals)) = (values, equals.filter(|equals| JoinKey::hashes(*equals))) else {
         return;
     };
-    if ctx.fast_paths().allow(FastPath::SortedList, values.len())
+    if is_long(values.len(), ctx)
         && !is_nondeterministic
         && let Some(search) = search(left, element.for_equality(), values, equals)
     {
-        ctx.fast_paths().count(FastPath::SortedList);
+        ctx.fast_paths().count(FastPath::SpecialisedExpression);
         *expr = if negated { Expr::Not(Box::new(search)) } else { search };
     }
 }

@@ -94,16 +94,16 @@ impl<T: HasExprs> Specialised<T> {
     fn specialise(&mut self, ctx: &Context) {
         let exprs = || self.planned.iter().flat_map(T::exprs);
         let has_node = |test: &dyn Fn(&Expr) -> bool| exprs().any(|expr| expr.any(&mut |node| test(node)));
-        if !ctx.fast_paths().is_enabled(FastPath::FoldedExpression) {
+        if !ctx.fast_paths().is_enabled(FastPath::SpecialisedExpression) {
             return;
         }
         let may_read_settings = self.watches_settings
             && !self.has_met_change
             && has_node(&|node| invariance(node) == Some(Volatility::Stable) || list_reads_settings(node))
             && !exprs().any(may_run_statements);
-        if !may_read_settings
-            && !has_node(&|node| invariance(node) == Some(Volatility::Immutable) || may_be_long(node, ctx))
-        {
+        if may_read_settings || has_node(&|node| invariance(node) == Some(Volatility::Immutable)) {
+            ctx.fast_paths().count(FastPath::SpecialisedExpression);
+        } else if !has_node(&|node| may_be_long(node, ctx)) {
             self.is_fixed = !self.has_met_change;
             return;
         }
@@ -116,7 +116,6 @@ impl<T: HasExprs> Specialised<T> {
             }
             sort_lists(expr, may_read_settings, ctx);
         }
-        ctx.fast_paths().count(FastPath::FoldedExpression);
         self.adapted = Some(parts);
         if may_read_settings {
             self.mark = ctx.mark_settings();
