@@ -132,13 +132,6 @@ SELECT format('CREATE TABLE c%s (a int, b int, c int)', i) FROM generate_series(
 -- rate:
 SELECT a.attname FROM pg_class c JOIN pg_attribute a ON a.attrelid = c.oid WHERE c.relname = 'c7';
 
--- case: subquery batch
--- off: cairn.disabled_fast_paths=subquery batch
--- nodes: 2
--- gateway: 2
--- time:
-SELECT sum((SELECT u.b FROM t u WHERE u.id > t.b ORDER BY u.id LIMIT 1)) FROM t WHERE id <= 1000;
-
 -- case: reused subquery
 -- off: cairn.disabled_fast_paths=reused subquery
 -- time:

@@ -60,7 +60,6 @@ fast_paths! {
     // Estimated outer rows. With fewer, no values are expected to repeat.
     SubqueryMemo: "subquery memo", 20;
     CallMemo: "call memo", 1;
-    SubqueryBatch: "subquery batch", 1;
     ReusedSubquery: "reused subquery", 1;
     LocalCall: "local call", 1;
     SharedRequest: "shared request", 1;

@@ -160,7 +160,7 @@ impl OuterRows {
         let left = self.rows.len() - self.position;
         // On a single node a read is a function call, which costs less than its share of a request.
         let is_local = || ctx.txn().reads().is_on_single_node() && !ctx.fast_paths().are_eager();
-        if self.pause > 0 || left == 1 || !ctx.fast_paths().is_enabled(FastPath::SubqueryBatch) || is_local() {
+        if self.pause > 0 || left == 1 || !ctx.fast_paths().is_enabled(FastPath::SharedRequest) || is_local() {
             self.pause = self.pause.saturating_sub(1);
             return 1;
         }
@@ -176,7 +176,6 @@ impl OuterRows {
         mut memo: Option<&mut Memo>,
         count: usize,
     ) -> SqlResult<()> {
-        ctx.fast_paths().count(FastPath::SubqueryBatch);
         let mut contexts = Vec::with_capacity(count);
         for at in self.position..self.position + count {
             ctx.step().await?;
