@@ -248,7 +248,10 @@ COMMIT;
 -- nodes: 3
 CREATE TABLE history (n int);
 ALTER TABLE t SPLIT AT VALUES (0), (25000), (50001);
--- pgbench: -M prepared -c 8 -t 250
+-- A table gets slices after three seconds of demand.
+DO $$ BEGIN FOR i IN 1..300 LOOP UPDATE t SET b = i WHERE id = i; INSERT INTO history VALUES (i); COMMIT; PERFORM pg_sleep(0.015); END LOOP; END $$;
+-- clients: 8
+-- pgbench: -M prepared -t 250
 -- rate:
 \set id random(1, 20000)
 BEGIN;
@@ -421,7 +424,8 @@ ALTER TABLE t SPLIT AT VALUES (25001);
 -- leader: 1
 \c - root
 SELECT format('CALL cairn.move_leader(%s, 2)', max(range_id)) FROM cairn.ranges WHERE table_name = 't' \gexec
--- pgbench: -M prepared -c 8 -t 100
+-- clients: 8
+-- pgbench: -M prepared -t 100
 -- rate:
 \set id random(1, 25000)
 UPDATE t SET b = b + 1 WHERE id IN (:id, :id + 25000);

@@ -17,6 +17,7 @@ mod colocation;
 mod column_cache;
 mod commit_footprints;
 mod compiled_writes;
+mod fast_paths;
 mod formation;
 mod forwarded_inserts;
 mod forwarding;
