@@ -25,7 +25,7 @@ use bytes::Bytes;
 use env::sync::{CachePadded, Mutex};
 use env::{FastPaths, PinnedCharge};
 use keyspace::{Key, Span, TableId, Timestamp, TxnId, system_span};
-use rpc::range::{LockMode, LockTableId, Mutation};
+use rpc::range::{LockMode, LockSpec, LockTableId, Mutation};
 
 pub(crate) use self::locker::Reread;
 
@@ -187,15 +187,22 @@ impl State {
         }
     }
 
-    /// The own write of `key` by a command below `below`, and whether a read must ask the key's range.
+    /// The own write of `key` by a command below `below`, and whether a read with `lock` must ask the key's range.
     #[inline]
-    pub fn read_own(&mut self, key: &Key, below: CommandId, locks: bool) -> TxnResult<(Option<Option<Bytes>>, bool)> {
+    pub fn read_own(
+        &mut self,
+        key: &Key,
+        below: CommandId,
+        lock: Option<LockSpec>,
+    ) -> TxnResult<(Option<Option<Bytes>>, bool)> {
         if !self.buffer.shows_anything(below) && self.owned.is_empty() {
             return Ok((None, true));
         }
         self.dependencies.copies.note_read(key);
         let written = self.buffer.get(key, below)?;
-        let needs_range = (written.is_none() || locks) && !self.owned.contains(key);
+        // The lock under which the row was written includes KEY SHARE, and no rollback releases it without undoing this read.
+        let is_held = |lock: LockSpec| lock.mode == LockMode::KeyShare && self.locks.table_of(key).is_some();
+        let needs_range = (written.is_none() || !lock.is_none_or(is_held)) && !self.owned.contains(key);
         Ok((written, needs_range))
     }
 

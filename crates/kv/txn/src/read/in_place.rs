@@ -61,7 +61,7 @@ impl Reads<'_> {
         }
         let at = {
             let state = &mut *core.state.lock();
-            if !keys.iter().all(|key| matches!(state.read_own(key, snapshot.command, false), Ok((None, true)))) {
+            if !keys.iter().all(|key| matches!(state.read_own(key, snapshot.command, None), Ok((None, true)))) {
                 return false;
             }
             core.read_timestamp(state, snapshot)

@@ -57,7 +57,7 @@ impl Core {
             return Err(TxnError::ReadOnly);
         }
         let state = &mut *self.state.lock();
-        let (own, needs_range) = state.read_own(key, snapshot.command, lock.is_some())?;
+        let (own, needs_range) = state.read_own(key, snapshot.command, lock)?;
         if !needs_range {
             return Ok(Some(own.flatten()));
         }

@@ -71,7 +71,7 @@ impl Core {
             }
             let is_check = untracked && !self.modes.is_read_only();
             let mut values = vec![None; keys.len()];
-            let (mut at, own, ask) = self.read_buffer(keys, lock.is_some(), snapshot)?;
+            let (mut at, own, ask) = self.read_buffer(keys, lock, snapshot)?;
             // A lock that finds no newer version is as good as a read at a fresh timestamp.
             let mut is_fresh = is_check && lock.is_none() && !ask.is_empty();
             if is_fresh {
@@ -145,7 +145,7 @@ impl Core {
         fragment: &'a Bytes,
     ) -> BoxFuture<'a, TxnResult<ReducedRows>> {
         Box::pin(async move {
-            let (at, own, ask) = self.read_buffer(keys, false, snapshot)?;
+            let (at, own, ask) = self.read_buffer(keys, None, snapshot)?;
             let Found { rows, mut results, reduced, .. } =
                 self.read_positions(keys, ask.clone(), at, None, Some(fragment)).await?;
             if self.tracks_reads() {
@@ -172,7 +172,7 @@ impl Core {
             return Box::pin(self.get_speculatively(snapshot, keys, None, false));
         }
         Box::pin(async move {
-            let (at, own, ask) = self.read_buffer(keys, false, snapshot)?;
+            let (at, own, ask) = self.read_buffer(keys, None, snapshot)?;
             let at = checked_at.unwrap_or(at);
             let (mut found, rest) = self.read_local_positions(keys, &ask, at, None)?;
             if !rest.is_empty() {
@@ -190,7 +190,7 @@ impl Core {
     /// The transaction that wrote each row, or `None` where the snapshot sees no row.
     pub fn writers<'a>(&'a self, snapshot: Snapshot, keys: &'a [Key]) -> BoxFuture<'a, TxnResult<Vec<Option<TxnId>>>> {
         Box::pin(async move {
-            let (at, own, ask) = self.read_buffer(keys, false, snapshot)?;
+            let (at, own, ask) = self.read_buffer(keys, None, snapshot)?;
             let mut wanted: Vec<Key> = ask.into_iter().map(|position| keys[position].clone()).collect();
             wanted.sort_unstable();
             wanted.dedup();
@@ -221,14 +221,14 @@ impl Core {
     fn read_buffer(
         &self,
         keys: &[Key],
-        locks: bool,
+        lock: Option<LockSpec>,
         snapshot: Snapshot,
     ) -> TxnResult<(Timestamp, SmallVec<[(usize, Option<Bytes>); 1]>, Positions)> {
         self.require_timestamp()?;
         let mut state = self.state.lock();
         let (mut own, mut ask) = (SmallVec::new(), Positions::new());
         for (position, key) in keys.iter().enumerate() {
-            let (written, needs_range) = state.read_own(key, snapshot.command, locks)?;
+            let (written, needs_range) = state.read_own(key, snapshot.command, lock)?;
             if needs_range {
                 ask.push(position);
             }

@@ -25,7 +25,7 @@ impl Core {
         self.check_speculative_lock(lock)?;
         let (mut own, mut wanted) = (Vec::with_capacity(keys.len()), Vec::new());
         for (position, key) in keys.iter().enumerate() {
-            let (written, needs_range) = self.state.lock().read_own(key, snapshot.command, lock.is_some())?;
+            let (written, needs_range) = self.state.lock().read_own(key, snapshot.command, lock)?;
             own.push(written);
             wanted.extend(needs_range.then_some(position));
         }
