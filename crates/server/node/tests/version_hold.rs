@@ -25,3 +25,15 @@ async fn the_previous_release_starts_until_the_version_is_released() {
     assert_eq!(run(&connect(cluster.node(0)).await, &hold(next.max)).await, "0 rows");
     until("raising the version", || cluster.node(0).cluster_version() == next.max).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_new_cluster_starts_at_the_limit_of_its_founder() {
+    let options = options(1);
+    options.knobs.cluster_version_max.set(VERSIONS.min.into());
+    let cluster = start_in_virtual_time(options).await;
+    tokio::time::sleep(Duration::from_secs(10)).await;
+    assert_eq!(cluster.node(0).cluster_version(), VERSIONS.min);
+    let release = format!("ALTER SYSTEM SET cairn.cluster_version_max = {}", VERSIONS.max);
+    assert_eq!(run(&connect(cluster.node(0)).await, &release).await, "0 rows");
+    until("raising the version", || cluster.node(0).cluster_version() == VERSIONS.max).await;
+}

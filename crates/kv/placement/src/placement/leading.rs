@@ -174,8 +174,11 @@ impl Leading {
             directory.load(descriptor).map_err(corrupt)?;
         }
         let version = match range.number(VERSION)? {
-            // A node of this build has just created the cluster.
-            0 => build.max,
+            // This node has just created the cluster.
+            0 => {
+                let limit = u32::try_from(env.knobs().cluster_version_max.get()).unwrap_or(u32::MAX);
+                version::offer(build, build.min, Some(limit)).max
+            }
             version => u32::try_from(version).unwrap_or(u32::MAX),
         };
         version::check(build, version).map_err(|why| KvError::Refused { why })?;
@@ -269,11 +272,12 @@ impl Leading {
     pub async fn register_self(&self, shared: &Shared) -> KvResult<()> {
         let Some(own) = shared.peers.get(shared.node) else { return Ok(()) };
         let has_changed = {
-            let registry = &mut self.state.lock().registry;
+            let State { registry, version, .. } = &mut *self.state.lock();
             if own.node == NodeId(1) && !registry.knows(own.node) {
                 let NodeInfo { node, rpc_address, sql_address, http_address, .. } = own;
-                let request =
-                    JoinRequest { token: 0, rpc_address, sql_address, http_address, versions: shared.versions };
+                // It holds the version until a heartbeat reports its limit.
+                let versions = version::offer(shared.versions, *version, None);
+                let request = JoinRequest { token: 0, rpc_address, sql_address, http_address, versions };
                 registry.join(node, &request, shared.env.now())
             } else {
                 registry.set_addresses(own.node, &own)
