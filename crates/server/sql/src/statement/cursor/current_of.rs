@@ -52,7 +52,8 @@ pub fn note_changed_key(portals: &Portals, ctx: &Context, table: &Table, key: &K
         if outcome.is_ok() {
             let values = encoded(values);
             outcome = held.get_or_insert_with(|| ctx.reservation()).grow(ENTRY_BYTES + values.len() + key.len());
-            rows.insert((values, table.oid), (ctx.snapshot().command, key.clone()));
+            // The first write stays, because a rollback may undo only the later ones.
+            rows.entry((values, table.oid)).or_insert_with(|| (ctx.snapshot().command, key.clone()));
         }
     });
     Ok(outcome?)

@@ -36,7 +36,7 @@ pub struct Cursor {
 /// The primary keys that rows have left or taken since a cursor was opened. WHERE CURRENT OF cannot find those rows.
 #[derive(Default)]
 pub(super) struct ChangedKeys {
-    /// By the encoded values of the key, and its table: the command of the write, and that key.
+    /// By the encoded values of the key, and its table: the command of the first write, and that key.
     pub rows: BTreeMap<(Vec<u8>, Oid), (CommandId, Key)>,
     pub held: Option<Reservation>,
     /// The transaction has deleted a row of the cursor's tables. Until then no new row can take the key of one of the cursor's.
