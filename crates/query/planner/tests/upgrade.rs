@@ -172,6 +172,23 @@ fn a_query_of_version_9_that_postgres_refuses_is_repaired_and_named() {
             "select max(t.a) || (t.a || 'x') JOINED group by «t.a || 'x', »a || 'x'",
             "select max(t.a) || (t.a || 'x') JOINED group by (a || 'x', t.a || 'x')",
         ),
+        (
+            "select upper(a) from t group by «upper(a), »upper(a::varchar)",
+            "select upper(a) from t group by (upper(a::varchar), upper(a))",
+        ),
+        (
+            "select max(a), a || b from t group by «a || b, »\"a\"::varchar || b",
+            "select max(a), a || b from t group by (a::varchar || b, a || b)",
+        ),
+        (
+            "select u.a from t, t u group by «u.a, »grouping sets (t.a::varchar, (u.a::varchar, t.b), u.a::varchar)",
+            "select u.a from t, t u group by grouping sets (t.a::varchar, ((u.a::varchar, u.a), t.b), (u.a::varchar, u.a))",
+        ),
+        (
+            "select distinct t.a as x, u.a::char as y, u.a«::varchar» as z from t, t u order by u.a::varchar",
+            "select distinct t.a as x, u.a::char as y, u.a as z from t, t u order by u.a",
+        ),
+        ("select distinct «a::varchar as x, »* from t order by a::varchar", "select distinct * from t order by a"),
         ("select distinct t.a as x JOINED order by «t.»a desc", "select distinct t.a as x JOINED order by t.a desc"),
         ("select array_agg(distinct t.a order by «t.»a) JOINED", "select array_agg(distinct t.a order by t.a) JOINED"),
         ("select distinct on («t.»a) 1 JOINED order by t.a, b", "select distinct on (t.a) 1 JOINED order by t.a, b"),

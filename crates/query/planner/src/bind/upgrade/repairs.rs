@@ -8,7 +8,7 @@
 //! | `to_json('a' COLLATE "C")` | `to_json('a'::text COLLATE "C")` |
 //!
 //! The first two took a value for its cast to the base type, and a column of USING for that of one side. Such expressions have the
-//! same *outline*: their tokens without casts, qualifiers and parentheses.
+//! same words in their [`Outline`].
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -75,25 +75,31 @@ pub(super) fn candidates(draft: &Draft<'_>, failure: &Failure) -> Vec<Edit> {
 }
 
 /// A further key changes no group if the other keys determine it. Since the query was accepted, they determine an expression with
-/// the outline of a key, or else the primary key of the column's table, and thereby the column.
+/// the words of a key, or else the primary key of the column's table, and thereby the column.
 fn added_group_keys(draft: &Draft<'_>, token: usize) -> Vec<Edit> {
-    let names_after = (token + 1..).step_by(2).take_while(|dot| draft.is(*dot, &["."])).count();
-    let column = token..token + 2 * names_after + 1;
+    let column = name_at(draft, token);
     let (mut items, column_text) = (items(draft), format!(" {} ", draft.text(column.clone())));
-    items.sort_by_key(|item| !is_in_group_by(draft, item.start));
-    let expressions = (0..draft.tokens.len()).flat_map(|start| expressions_at(draft, start));
-    // Each expression with the column, and each key of the same outline, with the length of that.
-    let mut matches = Vec::new();
-    for expr in expressions.filter(|expr| format!(" {} ", draft.text(expr.clone())).contains(&column_text)) {
-        let keys = items.iter().filter(|key| are_alike(draft, key, &expr));
-        matches.extend(keys.map(|key| (outline(draft, key).len(), expr.clone(), key)));
+    items.sort_by_key(|item| group_by_of(draft, item.start).is_none());
+    let mut around: Vec<Range<usize>> =
+        (0..draft.tokens.len()).flat_map(|start| expressions_at(draft, start)).collect();
+    around.retain(|range| format!(" {} ", draft.text(range.clone())).contains(&column_text));
+    around.sort_by_cached_key(|range| Reverse(outline(draft, range).words.len()));
+
+    let (mut edits, mut longest) = (Vec::new(), 0);
+    for expr in around {
+        let words = outline(draft, &expr).words.len();
+        // A mere part of a key would divide its groups.
+        let is_part = words < longest;
+        let (keys, others): (Vec<_>, Vec<_>) =
+            alike(draft, &items, &expr).into_iter().partition(|item| group_by_of(draft, item.start).is_some());
+        for key in keys.iter().chain(others.iter().filter(|_| !is_part)) {
+            if has_grouping_sets(draft) && has_rival(draft, key, &keys, &expr) {
+                return edits;
+            }
+            longest = longest.max(words);
+            edits.extend(added_key(draft, &items, Some(key), &draft.tokens[expr.clone()]));
+        }
     }
-    matches.sort_by_key(|(words, expr, _)| (Reverse(*words), Reverse(expr.len())));
-    let longest = matches.first().map_or(0, |(words, ..)| *words);
-    // A mere part of a key would divide its groups.
-    matches.retain(|(words, _, key)| *words == longest || is_in_group_by(draft, key.start));
-    let mut edits: Vec<Edit> =
-        matches.into_iter().flat_map(|(_, expr, key)| added_key(draft, Some(key), &draft.tokens[expr])).collect();
     if longest > 1 {
         return edits;
     }
@@ -101,30 +107,44 @@ fn added_group_keys(draft: &Draft<'_>, token: usize) -> Vec<Edit> {
     let tables: BTreeSet<&str> =
         columns_at(draft, token).iter().filter_map(|column| column.qualifier.as_deref()).collect();
     for key in &items {
-        let [name] = &outline(draft, key)[..] else { continue };
+        let words = outline(draft, key).words;
+        let [name] = &words[..] else { continue };
         for table in &tables {
-            edits.extend(added_key(draft, Some(key), &new_tokens(&format!("{}.{name}", quote_identifier(table)))));
+            let qualified = new_tokens(&format!("{}.{name}", quote_identifier(table)));
+            edits.extend(added_key(draft, &items, Some(key), &qualified));
         }
     }
-    edits.extend(added_key(draft, None, &draft.tokens[column]));
+    edits.extend(added_key(draft, &items, None, &draft.tokens[column]));
     edits
 }
 
-/// Adds a key beside `equal`, so that it is in the same grouping sets. If GROUP BY does not spell that out, and there are no
-/// grouping sets, the key may belong to any GROUP BY of the query.
-fn added_key(draft: &Draft<'_>, equal: Option<&Range<usize>>, key: &[Token]) -> Vec<Edit> {
+/// Adds a key beside each copy of `equal` in its clause, so that it is in the same grouping sets. If GROUP BY does not spell that
+/// out, and there are no grouping sets, the key may belong to any GROUP BY of the query.
+fn added_key(draft: &Draft<'_>, items: &[Range<usize>], equal: Option<&Range<usize>>, key: &[Token]) -> Vec<Edit> {
     let [open, comma, close] = ["(", ",", ")"].map(new_tokens);
-    if let Some(equal) = equal.filter(|equal| is_in_group_by(draft, equal.start)) {
-        let tokens = [&open, &draft.tokens[equal.clone()], &comma, key, &close].concat();
-        return vec![Edit { range: equal.clone(), tokens }];
+    if let Some(equal) = equal
+        && let Some(clause) = group_by_of(draft, equal.start)
+    {
+        let (wanted, mut tokens, mut end) = (outline(draft, equal), Vec::new(), clause);
+        for item in items.iter().filter(|item| group_by_of(draft, item.start) == Some(clause)) {
+            if item.start >= end && outline(draft, item) == wanted {
+                let (before, copy) = (&draft.tokens[end..item.start], &draft.tokens[item.clone()]);
+                tokens.extend([before, &open, copy, &comma, key, &close].concat());
+                end = item.end;
+            }
+        }
+        return vec![Edit { range: clause..end, tokens }];
     }
-    let all = 0..draft.tokens.len();
-    if all.clone().any(|at| draft.is(at, &["rollup", "cube", "sets"]) && draft.is(at + 1, &["("])) {
+    if has_grouping_sets(draft) {
         return Vec::new();
     }
-    let clauses = all.filter(|at| draft.is(*at, &["group"]) && draft.is(at + 1, &["by"]));
+    let clauses = (0..draft.tokens.len()).filter(|at| draft.is(*at, &["group"]) && draft.is(at + 1, &["by"]));
     let starts = clauses.map(|at| at + 2 + usize::from(draft.is(at + 2, &["all", "distinct"])));
     starts.map(|start| Edit { range: start..start, tokens: [key, &comma].concat() }).collect()
+}
+
+fn has_grouping_sets(draft: &Draft<'_>) -> bool {
+    (0..draft.tokens.len()).any(|at| draft.is(at, &["rollup", "cube", "sets"]) && draft.is(at + 1, &["("]))
 }
 
 /// The failure points at a sort key or at an aggregate. That of DISTINCT ON has no position.
@@ -136,8 +156,13 @@ fn replaced_sort_keys(draft: &Draft<'_>, token: Option<usize>) -> Vec<Edit> {
     };
     let (items, mut edits) = (items(draft), Vec::new());
     for key in items.iter().rev().filter(|key| suspects.iter().any(|it| it.start < key.end && key.start < it.end)) {
-        let equal = items.iter().filter(|other| are_alike(draft, key, other));
-        edits.extend(equal.map(|other| Edit { range: key.clone(), tokens: draft.tokens[other.clone()].to_vec() }));
+        let found = alike(draft, &items, key);
+        let mut equal: Vec<_> = found.iter().take_while(|it| !has_rival(draft, it, &found, key)).cloned().collect();
+        // A star does not spell its columns out.
+        if equal.len() == found.len() && outline(draft, key).words.len() == 1 {
+            equal.push(name_at(draft, key.start));
+        }
+        edits.extend(equal.into_iter().map(|other| Edit { range: key.clone(), tokens: draft.tokens[other].to_vec() }));
     }
     edits
 }
@@ -182,26 +207,62 @@ fn columns_at<'q>(draft: &Draft<'q>, token: usize) -> &'q [ColumnUse] {
     }
 }
 
-/// Whether two expressions differ only in what their outlines leave out.
-fn are_alike(draft: &Draft<'_>, a: &Range<usize>, b: &Range<usize>) -> bool {
-    outline(draft, a) == outline(draft, b) && draft.text(a.clone()) != draft.text(b.clone())
+/// The items that have the words of `expr` in another spelling, the likeliest to have its value first.
+fn alike(draft: &Draft<'_>, items: &[Range<usize>], expr: &Range<usize>) -> Vec<Range<usize>> {
+    let (own, text, mut found) = (outline(draft, expr), draft.text(expr.clone()), items.to_vec());
+    found.retain(|item| outline(draft, item).words == own.words && draft.text(item.clone()) != text);
+    found.sort_by_cached_key(|item| outline(draft, item).distance(&own));
+    found
 }
 
-fn outline(draft: &Draft<'_>, range: &Range<usize>) -> Vec<String> {
-    let (mut words, mut at) = (Vec::new(), range.start);
+/// Whether one of `others` has other casts than `item`, and is as likely to have the value of `expr`. Only the types could decide.
+fn has_rival(draft: &Draft<'_>, item: &Range<usize>, others: &[Range<usize>], expr: &Range<usize>) -> bool {
+    let (item, expr) = (outline(draft, item), outline(draft, expr));
+    let mut others = others.iter().map(|other| outline(draft, other));
+    others.any(|other| other.casts != item.casts && other.distance(&expr) == item.distance(&expr))
+}
+
+#[derive(Default, PartialEq, Eq)]
+struct Outline {
+    /// The tokens without casts, qualifiers and parentheses.
+    words: Vec<String>,
+    qualifiers: BTreeSet<String>,
+    casts: BTreeSet<String>,
+}
+
+impl Outline {
+    /// Equal values rarely name different tables or different types. More often one only omits what the other spells out.
+    fn distance(&self, other: &Outline) -> (bool, bool, usize) {
+        let conflict = |a: &BTreeSet<String>, b: &BTreeSet<String>| !a.is_subset(b) && !b.is_subset(a);
+        let further_casts = self.casts.symmetric_difference(&other.casts).count();
+        (conflict(&self.qualifiers, &other.qualifiers), conflict(&self.casts, &other.casts), further_casts)
+    }
+}
+
+fn outline(draft: &Draft<'_>, range: &Range<usize>) -> Outline {
+    let (mut outline, mut at) = (Outline::default(), range.start);
     while at < range.end {
-        let text = &draft.tokens[at].text;
         if draft.is(at, &["::", "as"]) {
             let mut ends = (at + 2..=range.end.min(at + TYPE_TOKENS_MAX)).rev();
-            at = ends.find(|end| syntax::parse_type(&draft.text(at + 1..*end)).is_ok()).unwrap_or(at + 1);
+            let end = ends.find(|end| syntax::parse_type(&draft.text(at + 1..*end)).is_ok()).unwrap_or(at + 1);
+            outline.casts.insert(draft.text(at + 1..end).to_ascii_lowercase());
+            at = end;
             continue;
         }
-        if !draft.is(at, &["(", ")", ".", "cast"]) && !draft.is(at + 1, &["."]) {
-            words.push(if text.contains(['\'', '"']) { text.clone() } else { text.to_ascii_lowercase() });
+        let text = &draft.tokens[at].text;
+        let word = match text.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')) {
+            Some(name) => quote_identifier(&name.replace("\"\"", "\"")),
+            None if text.contains(['\'', '"']) => text.clone(),
+            None => text.to_ascii_lowercase(),
+        };
+        if draft.is(at + 1, &["."]) {
+            outline.qualifiers.insert(word);
+        } else if !draft.is(at, &["(", ")", ".", "cast"]) {
+            outline.words.push(word);
         }
         at += 1;
     }
-    words
+    outline
 }
 
 /// The whole expressions in all lists, such as outputs, arguments and keys, by their start.
@@ -229,12 +290,15 @@ fn expressions_at(draft: &Draft<'_>, start: usize) -> Vec<Range<usize>> {
     found
 }
 
-/// The token, with the parentheses that follow it.
+/// The token, with the names that follow it after dots.
+fn name_at(draft: &Draft<'_>, token: usize) -> Range<usize> {
+    let names_after = (token + 1..).step_by(2).take_while(|dot| draft.is(*dot, &["."])).count();
+    token..token + 2 * names_after + 1
+}
+
+/// The name at the token, with the parentheses that follow it.
 fn call_at(draft: &Draft<'_>, token: usize) -> Range<usize> {
-    let (mut end, mut depth) = (token + 1, 0);
-    while draft.is(end, &["."]) {
-        end += 2;
-    }
+    let (mut end, mut depth) = (name_at(draft, token).end, 0);
     while end < draft.tokens.len() && (depth > 0 || draft.is(end, &["("])) {
         depth += nesting(draft, end);
         end += 1;
@@ -242,14 +306,19 @@ fn call_at(draft: &Draft<'_>, token: usize) -> Range<usize> {
     token..end
 }
 
-fn is_in_group_by(draft: &Draft<'_>, token: usize) -> bool {
+/// The first token of the GROUP BY that has a key at `token`. An argument of a function is no key.
+fn group_by_of(draft: &Draft<'_>, token: usize) -> Option<usize> {
     let mut depth = 0;
-    let clause = (0..token).rev().find(|at| {
+    let clause = (1..token).rev().find(|at| {
+        let is_in_call = depth == 0
+            && nesting(draft, *at) > 0
+            && !draft.is(at - 1, &["by", "all", "distinct", "rollup", "cube", "sets", "(", ","]);
         // It counts only the parentheses that close before the token.
         depth = (depth - nesting(draft, *at)).max(0);
-        depth == 0 && draft.is(*at, &["select", "from", "group", "having", "window", "order", "limit", "offset"])
+        is_in_call
+            || depth == 0 && draft.is(*at, &["select", "from", "group", "having", "window", "order", "limit", "offset"])
     });
-    clause.is_some_and(|at| draft.is(at, &["group"]) && draft.is(at + 1, &["by"]))
+    clause.filter(|at| draft.is(*at, &["group"]) && draft.is(at + 1, &["by"]))
 }
 
 fn nesting(draft: &Draft<'_>, token: usize) -> i32 {
