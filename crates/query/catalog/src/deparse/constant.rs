@@ -36,7 +36,9 @@ impl Deparser<'_> {
 
     /// A stored expression depends on the types of its constants, so the catalog has them.
     pub fn value_text(self, value: &Datum, ty: SqlType) -> String {
-        value.describe(ty, &EvalContext::new(self.settings, &Names { deparser: self, definitions: self.definitions() }))
+        // A definition must be printed in every locale, also in one under which money has no text.
+        let settings = types::Settings { locales: types::Locales::default(), ..self.settings.clone() };
+        value.describe(ty, &EvalContext::new(&settings, &Names { deparser: self, definitions: self.definitions() }))
     }
 }
 
