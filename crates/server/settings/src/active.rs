@@ -144,8 +144,8 @@ impl Active {
                 is_version_18: is_chosen(&ServerVersion::V18),
                 locales: Locales {
                     monetary: Conventions::of(&text(IDS.lc_monetary)),
-                    numeric: Conventions::of(&text(IDS.lc_numeric)),
-                    time: Conventions::of(&text(IDS.lc_time)),
+                    numeric: apart_from_currency(&text(IDS.lc_numeric)),
+                    time: apart_from_currency(&text(IDS.lc_time)),
                 },
             },
             client_encoding: Encoding::named(&text(IDS.client_encoding))
@@ -173,6 +173,14 @@ impl Active {
                 slow_micros: u64::try_from(number(IDS.log_min_duration)).map_or(u64::MAX, |ms| ms * 1000),
             },
         }
+    }
+}
+
+/// Most English locales have the separators of `en_US`, and its names of months and days.
+fn apart_from_currency(locale: &str) -> Conventions {
+    match locale.split(['.', '@']).next() {
+        Some("en_AU" | "en_CA" | "en_GB" | "en_IE" | "en_IN" | "en_NZ" | "en_SG") => Conventions::American,
+        _ => Conventions::of(locale),
     }
 }
 
