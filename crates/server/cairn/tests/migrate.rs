@@ -127,7 +127,8 @@ fn stored_stems_that_may_differ_stop_a_migration() {
     psql(
         &source.url,
         "CREATE TABLE note (body text PRIMARY KEY, english tsvector, russian tsvector, saved tsquery, unused tsquery[],
-             computed tsvector GENERATED ALWAYS AS (to_tsvector('english', body)) STORED);
+             computed tsvector GENERATED ALWAYS AS (to_tsvector('english', body)) STORED,
+             raw json DEFAULT '[\"\\u0000\"]');
          INSERT INTO note SELECT body, to_tsvector('english', body), to_tsvector('russian', body), 'run'
          FROM (VALUES ('running dogs'), ('включённый свет')) v (body)",
     );

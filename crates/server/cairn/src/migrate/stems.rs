@@ -4,8 +4,6 @@
 //! stems the words of a query itself. A value does not tell its language, so a sample of the rows must show that a configuration which
 //! is the same on both sides gives their lexemes.
 
-use postgres_protocol::escape::escape_literal;
-
 use super::difference::Difference;
 use super::source::RELATIONS;
 use crate::peer::Peer;
@@ -30,25 +28,24 @@ pub async fn differences(source: &Peer) -> Result<Vec<Difference>, Failure> {
              VALUES ('tsvector'::regtype::oid), ('tsquery'::regtype::oid)
              UNION SELECT oid FROM pg_type JOIN stemmed ON ty IN (typelem, typbasetype))
          SELECT sql_name, c.oid::regclass, quote_ident(attname), atttypid = 'tsvector'::regtype,
-             ARRAY(SELECT attname FROM pg_attribute JOIN stemmed ON ty = atttypid WHERE attrelid = c.oid)
+             array_to_string(ARRAY(SELECT format('t.%I::text', attname) FROM pg_attribute WHERE attrelid = c.oid
+                 AND attnum > 0 AND NOT attisdropped AND atttypid NOT IN (TABLE stemmed) ORDER BY attnum), ', ')
          FROM {RELATIONS} JOIN pg_attribute a ON attrelid = c.oid JOIN stemmed ON ty = atttypid
          WHERE relkind = 'r' AND coalesce(to_jsonb(a)->>'attgenerated', '') = ''
              AND has_table_privilege(c.oid, 'SELECT') AND NOT row_security_active(c.oid)
          ORDER BY 1, 3"
     );
     let mut differences = Vec::new();
-    for [table, name, column, is_vector, stemmed_columns] in source.rows(&query).await? {
+    for [table, name, column, is_vector, other_columns] in source.rows(&query).await? {
         // The other columns of a row are the only evidence, and they explain neither a query nor an array.
         let is_explained = if is_vector == "t" { is_explained() } else { "false".to_owned() };
         let query = format!(
             "SET LOCAL client_min_messages = error;
              SELECT EXISTS (SELECT FROM (
-                 SELECT t.{column} AS stored, (
-                     SELECT left(concat(string_agg(value, ' ')), {DOCUMENT_CHARS_MAX})
-                     FROM jsonb_each_text(to_jsonb(t.*) - {}::text[])) AS document
+                 SELECT t.{column} AS stored,
+                     left(array_to_string(ARRAY[{other_columns}]::text[], ' '), {DOCUMENT_CHARS_MAX}) AS document
                  FROM ONLY {table} t WHERE t.{column} IS NOT NULL LIMIT {SAMPLE_ROWS}
-             ) sample WHERE NOT {is_explained})",
-            escape_literal(&stemmed_columns)
+             ) sample WHERE NOT {is_explained})"
         );
         if source.value(&query).await? == "t" {
             let wanted = "queries match the stored stems".to_owned();
