@@ -42,6 +42,12 @@
 //! * Clocks are read conservatively: a lease starts before its request is sent, and a vote refusal after the leader's
 //!   message has arrived (`lease_renewal.rs`, `consensus/refusal.rs`).
 //! * A leader among several voters steps down if a sync takes longer than an election timeout.
+//!
+//! Followers learn that a write is committed from the next append or heartbeat, up to 200 ms later. No rule depends on when they
+//! do. The leader broadcasts the commit index at once for every other kind of entry, for a follower that waits to read (rule 17),
+//! and in a cluster with a primary region. Heartbeats and votes, appends, and snapshots travel on three connections, so appends
+//! keep their order and never delay a heartbeat. A sole voter stores its commit index only with every 32nd small entry, because it
+//! commits its whole log after a restart.
 
 mod apply;
 mod backfill;
