@@ -69,7 +69,7 @@ fn print(catalog: &Catalog, query: &StoredQuery) -> String {
 fn the_text_of_version_2_is_bound() {
     let mut table = table(&[("a", SqlType::INT4), ("b", SqlType::INT4)]);
     table.database = DATABASE;
-    table.columns[0].default = Some(StoredExpr::from_text("length(gen_random_bytes(2))"));
+    table.columns[0].default = Some(StoredExpr::from_text("1 + 1"));
     table.columns[1].default = Some(StoredExpr::from_text("no_such_function()"));
     let text = |text: &str, used| StoredQuery {
         provenance: Provenance::Version2,
@@ -137,79 +137,6 @@ fn a_view_that_no_longer_binds_is_named() {
         assert!(bound.is_err_and(|error| error.state() == sqlstate::FEATURE_NOT_SUPPORTED), "{source}");
         assert_eq!(upgrade::changed_objects(&now), ["view public.v in database cairn"], "{source}");
     }
-}
-
-/// A query of version 9. The parts of `source` between guillemets are missing from it, and make it valid.
-fn of_version_9(catalog: &Catalog, source: &str) -> StoredQuery {
-    let mut query = new_query(catalog, &source.replace(['«', '»'], ""));
-    let parts = source.split(['«', '»']).enumerate();
-    query.text = parts.map(|(at, part)| if at % 2 == 0 { part.to_owned() } else { " ".repeat(part.len()) }).collect();
-    StoredQuery { provenance: Provenance::Version9 { is_changed: false }, ..query }
-}
-
-#[test]
-fn a_query_of_version_9_that_postgres_refuses_is_repaired_and_named() {
-    let short = SqlType::VARCHAR.with_typmod(9);
-    let mut catalog = catalog_of(table(&[("a", short), ("b", SqlType::VARCHAR)]));
-    let joined = "from t join (select b as a from t) u using (a)";
-    let recursive = "union all select x::varchar from r) table r";
-    for (source, repaired) in [
-        ("select a from t group by «a, »a::varchar", "select a from t group by (a::varchar, a)"),
-        (
-            "select a, (select a from t u group by «a, »a::varchar) as b from t",
-            "select a, (select a from t u group by (a::varchar, a)) as b from t",
-        ),
-        ("select a::varchar as x, a from t group by «a, »1", "select a::varchar as x, a from t group by a, 1"),
-        (
-            "select * from (select a from t) s group by «a, »cast(a as varchar)",
-            "select * from (select a from t) s group by (cast(a as varchar), s.a)",
-        ),
-        (
-            "select max(t.a) || left(t.a, 1) JOINED group by rollup («left(t.a, 1), »left(a, 1))",
-            "select max(t.a) || left(t.a, 1) JOINED group by rollup ((left(a, 1), left(t.a, 1)))",
-        ),
-        (
-            "select max(t.a) || (t.a || 'x') JOINED group by «t.a || 'x', »a || 'x'",
-            "select max(t.a) || (t.a || 'x') JOINED group by (a || 'x', t.a || 'x')",
-        ),
-        (
-            "select upper(a) from t group by «upper(a), »upper(a::varchar)",
-            "select upper(a) from t group by (upper(a::varchar), upper(a))",
-        ),
-        (
-            "select max(a), a || b from t group by «a || b, »\"a\"::varchar || b",
-            "select max(a), a || b from t group by (a::varchar || b, a || b)",
-        ),
-        (
-            "select u.a from t, t u group by «u.a, »grouping sets (t.a::varchar, (u.a::varchar, t.b), u.a::varchar)",
-            "select u.a from t, t u group by grouping sets (t.a::varchar, ((u.a::varchar, u.a), t.b), (u.a::varchar, u.a))",
-        ),
-        (
-            "select distinct t.a as x, u.a::char as y, u.a«::varchar» as z from t, t u order by u.a::varchar",
-            "select distinct t.a as x, u.a::char as y, u.a as z from t, t u order by u.a",
-        ),
-        ("select distinct «a::varchar as x, »* from t order by a::varchar", "select distinct * from t order by a"),
-        ("select distinct t.a as x JOINED order by «t.»a desc", "select distinct t.a as x JOINED order by t.a desc"),
-        ("select array_agg(distinct t.a order by «t.»a) JOINED", "select array_agg(distinct t.a order by t.a) JOINED"),
-        ("select distinct on («t.»a) 1 JOINED order by t.a, b", "select distinct on (t.a) 1 JOINED order by t.a, b"),
-        ("select to_json('a'«::text» collate \"C\")", "select to_json('a'::text collate \"C\")"),
-        (
-            "with recursive r (x) as (select a«::varchar» from t RECURSIVE",
-            "with recursive r (x) as (select case when false then null else a end from t RECURSIVE",
-        ),
-    ] {
-        let [source, repaired] =
-            [source, repaired].map(|it| it.replace("JOINED", joined).replace("RECURSIVE", recursive));
-        let old = of_version_9(&catalog, &source);
-        assert!(bind_view(Environment::new(&catalog, &path(&catalog), &old.text)).is_err(), "{source}");
-        let loaded = converted(&mut catalog, old);
-        assert_eq!(print(&catalog, &loaded), print(&catalog, &new_query(&catalog, &repaired)), "{source}");
-        bind_stored_query(&loaded, Environment::new(&catalog, &path(&catalog), "")).unwrap();
-        assert_eq!(upgrade::changed_objects(&catalog), ["view public.v in database cairn"], "{source}");
-    }
-    let valid = "select a from t group by a";
-    let old = of_version_9(&catalog, valid);
-    assert_eq!(*converted(&mut catalog, old), new_query(&catalog, valid));
 }
 
 #[test]

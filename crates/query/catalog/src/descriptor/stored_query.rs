@@ -1,6 +1,6 @@
 //! Queries as the catalog stores them: the text, with each name in it bound to an object.
 //!
-//! DDL never changes the text. A relation in it keeps the name and the column names that it had when the query was bound, as
+//! The text never changes. A relation in it keeps the name and the column names that it had when the query was bound, as
 //! if it had been given an alias with a column list. Renaming or adding a column therefore cannot change what any column
 //! reference means (decision 28).
 
@@ -33,8 +33,6 @@ pub enum Provenance {
     Version2,
     /// The query is not converted yet, and has no choices.
     Version7,
-    /// The query is not converted yet, and may be one that PostgreSQL refuses. `is_changed` is true for what was `Changed`.
-    Version9 { is_changed: bool },
 }
 
 const JOIN_QUALIFIER_BYTES: usize = 64;

@@ -25,8 +25,6 @@ struct BoundQuery {
     is_bound: bool,
     choices: Option<Choices>,
     is_changed: bool,
-    /// The binder of cluster version 10 has accepted the text. An older node drops the field, and the query is converted again.
-    is_strict: bool,
 }
 
 struct RelationUse {
@@ -34,7 +32,7 @@ struct RelationUse {
     column: Option<ColumnId>,
 }
 
-fields!(BoundQuery { 3 references, 4 depends_on, 5 is_bound, 6 text, 7 choices, 8 is_changed, 9 is_strict });
+fields!(BoundQuery { 3 references, 4 depends_on, 5 is_bound, 6 text, 7 choices, 8 is_changed });
 record!(RelationUse { 1 object, 2 column });
 
 /// The bound form if there is one, otherwise the text.
@@ -79,21 +77,16 @@ impl Value for CheckDescriptor {
 impl Value for StoredQuery {
     fn encode(&self, out: &mut Vec<u8>) {
         let StoredQuery { text, references, depends_on, choices, provenance } = self.clone();
-        let (choices, is_changed, is_strict) = match provenance {
-            Provenance::Current | Provenance::Changed => (Some(choices), provenance == Provenance::Changed, true),
-            Provenance::Version9 { is_changed } => (Some(choices), is_changed, false),
-            Provenance::Version2 | Provenance::Version7 => (None, false, false),
-        };
-        BoundQuery { text, references, depends_on, is_bound: true, choices, is_changed, is_strict }.write(out);
+        let is_changed = provenance == Provenance::Changed;
+        let choices = (is_changed || provenance == Provenance::Current).then_some(choices);
+        BoundQuery { text, references, depends_on, is_bound: true, choices, is_changed }.write(out);
     }
 
     fn decode(bytes: &[u8]) -> Option<StoredQuery> {
         if read_field(bytes, IS_BOUND)? {
-            let BoundQuery { text, references, depends_on, choices, is_changed, is_strict, .. } =
-                BoundQuery::read(bytes)?;
+            let BoundQuery { text, references, depends_on, choices, is_changed, .. } = BoundQuery::read(bytes)?;
             let provenance = match choices {
                 None => Provenance::Version7,
-                Some(_) if !is_strict => Provenance::Version9 { is_changed },
                 Some(_) if is_changed => Provenance::Changed,
                 Some(_) => Provenance::Current,
             };

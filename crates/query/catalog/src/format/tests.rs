@@ -156,13 +156,11 @@ fn the_text_of_version_2_is_read_and_kept_until_it_is_bound() {
 }
 
 #[test]
-fn the_fields_of_a_query_tell_its_version() {
+fn a_query_without_choices_is_of_version_7() {
     for provenance in [Provenance::Current, Provenance::Changed] {
         let new = StoredQuery { provenance, ..StoredQuery::clone(&query()) };
         let old = StoredQuery::decode(&without_new_fields(&encoded(&new), 6));
         assert_eq!(old, Some(StoredQuery { provenance: Provenance::Version7, ..new.clone() }));
-        let old = StoredQuery::decode(&without_new_fields(&encoded(&new), 8)).unwrap();
-        assert_eq!(old.provenance, Provenance::Version9 { is_changed: provenance == Provenance::Changed });
         assert_eq!(StoredQuery::decode(&encoded(&new)), Some(new));
     }
 }

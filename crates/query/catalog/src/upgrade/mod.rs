@@ -5,7 +5,6 @@
 //! | cluster version 2 | bindings: defaults, checks and views are SQL text | `planner::bind::upgrade::version_2` |
 //! | cluster version 7 | the [`Choices`](crate::Choices) of views, policies and SQL-standard bodies | `planner::bind::upgrade::version_7` |
 //! | cluster version 9 | the lifetime of a row TTL, if it was zero | `row_ttl` |
-//! | cluster version 9 | a text that PostgreSQL accepts, in a few queries | `planner::bind::upgrade::version_9` |
 //!
 //! The decoder marks such a definition, and [`convert`] replaces it before a snapshot is shared, so no statement sees it. A node
 //! stores the results when it starts (`catalog_store::store_conversions`), and a restore stores them with the other descriptors.
@@ -54,7 +53,7 @@ pub fn convert<'d>(
 
 /// True if the descriptor has a definition in the form of an older release.
 pub fn is_outdated(descriptor: &Descriptor) -> bool {
-    let is_pending = |query: &StoredQuery| !matches!(query.provenance, Provenance::Current | Provenance::Changed);
+    let is_pending = |query: &StoredQuery| matches!(query.provenance, Provenance::Version2 | Provenance::Version7);
     queries(descriptor).into_iter().any(|(_, query)| is_pending(query))
         || !unbound_expressions(descriptor).is_empty()
         || row_ttl::lacks_lifetime(descriptor)

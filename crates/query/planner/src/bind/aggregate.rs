@@ -90,6 +90,10 @@ impl Binder<'_> {
             .zip(&call.order_by)
             .map(|(key, item)| position(&key.expr).or_else(|| position(sorted_by_bytes(item, &key.expr)?)))
             .collect();
+        let sorted_args = sorted_args.or_else(|| {
+            let equal = |key: &SortKey| args.iter().position(|arg| self.findings.equal_values.matches(arg, &key.expr));
+            order_by.iter().map(equal).collect()
+        });
         // PostgreSQL removes duplicates by sorting, which shows in aggregates that depend on the order of their input.
         let shows_order = matches!(found.function, Function::User(_)) || found.function.name().ends_with("_agg");
         if call.distinct && converts_to_json(&found.function) && args.iter().any(|arg| self.needs_json_cast(arg.ty())) {

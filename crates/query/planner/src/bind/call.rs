@@ -249,14 +249,24 @@ impl Binder<'_> {
         let type_of = |arg: &Expr| if sees_domains { self.declared_type(arg).oid } else { arg.ty().oid };
         let types: Vec<Oid> = args.iter().map(type_of).collect();
         let names: Vec<&str> = call.arg_names.iter().map(ast::Name::as_str).collect();
-        let shape = CallShape { types: &types, names: &names, variadic: call.variadic };
-        self.choose_overload(name, overloads, shape, at).map_err(|error| {
+        let choose = |types: &[Oid]| {
+            self.choose_overload(name, overloads, CallShape { types, names: &names, variadic: call.variadic }, at)
+        };
+        choose(&types).or_else(|error| {
             let is_over_array = |ty: &SqlType| ty.is_domain() && self.erase_domain(*ty).element().is_some();
-            match args.iter().map(|arg| self.declared_type(arg)).find(is_over_array) {
-                // The function needs an array of its argument's type.
-                Some(domain) if error.state() == sqlstate::UNDEFINED_OBJECT => self.array_of_array_domain(domain, at),
-                _ => error,
+            // The function needs an array of its argument's type.
+            if error.state() == sqlstate::UNDEFINED_OBJECT
+                && let Some(domain) = args.iter().map(|arg| self.declared_type(arg)).find(is_over_array)
+            {
+                return Err(self.array_of_array_domain(domain, at));
             }
+            // Released programs rely on a literal with COLLATE counting as `text` if no overload fits otherwise.
+            let as_text = args.iter().zip(&types).map(|(arg, ty)| match arg {
+                Expr::Collate { .. } if *ty == SqlType::UNKNOWN.oid => SqlType::TEXT.oid,
+                _ => *ty,
+            });
+            let as_text: Vec<Oid> = as_text.collect();
+            if as_text == types { Err(error) } else { choose(&as_text).or(Err(error)) }
         })
     }
 

@@ -351,7 +351,16 @@ impl Binder<'_> {
             return ty;
         }
         let declarations: Vec<Option<SqlType>> = declarations.collect();
-        if declarations.iter().all(|declared| *declared == declarations[0]) { ty } else { without_modifier(ty) }
+        if declarations.iter().all(|declared| *declared == declarations[0]) { ty } else { self.passed_on(ty, false) }
+    }
+
+    /// The type of a construct that passes on values of type `ty`. `keeps_modifier` is PostgreSQL's rule for the construct.
+    pub(super) fn passed_on(&self, ty: SqlType, keeps_modifier: bool) -> SqlType {
+        if ty.typmod < 0 || holds_records(ty) {
+            return ty;
+        }
+        self.findings.has_changed_modifier.set(true);
+        if keeps_modifier { ty } else { ty.with_typmod(-1) }
     }
 
     /// Converts all expressions to their common type.
@@ -393,9 +402,4 @@ pub(super) fn cast(arg: Expr, method: CastMethod, mut ty: SqlType, context: Cast
         ty = ty.with_collation(arg.ty().collation);
     }
     Expr::Cast { arg: Box::new(arg), method, ty, explicit: context == CastContext::Explicit }
-}
-
-/// The type of a construct that passes on values of type `ty`, but not their modifier. That of a record describes its fields.
-pub(super) fn without_modifier(ty: SqlType) -> SqlType {
-    if holds_records(ty) { ty } else { ty.with_typmod(-1) }
 }

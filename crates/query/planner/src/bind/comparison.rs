@@ -8,7 +8,6 @@ use functions::{Expr, ExprDefinitions};
 use types::casts::CastContext;
 use types::{Collation, Datum, SqlType};
 
-use super::coerce::without_modifier;
 use super::domain::has_domain;
 use super::literal::is_untyped;
 use super::lookup::QualifiedName;
@@ -321,7 +320,7 @@ impl Binder<'_> {
         // The result has the type of the operator's left operand.
         let domain = found.left.map(SqlType::from).filter(|ty| has_domain(*ty));
         let loses_domain = domain.is_none() && self.declared_type(&left).is_domain();
-        let ty = if loses_domain { without_modifier(left.ty()) } else { left.ty() };
+        let ty = if loses_domain { self.passed_on(left.ty(), false) } else { left.ty() };
         if let Some(equals) = functions::by_id(found.operator.function) {
             return Ok(Expr::NullIf { left: Box::new(left), right: Box::new(right), equals: equals.id, ty });
         }

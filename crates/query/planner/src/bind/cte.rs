@@ -10,7 +10,6 @@ use std::rc::Rc;
 use types::{Definitions, SqlType};
 
 use super::Binder;
-use super::coerce::without_modifier;
 use super::literal::settled_type;
 use super::phase::new_field;
 use super::query::column_position;
@@ -319,8 +318,10 @@ impl Binder<'_> {
             // An array of a domain has no modifier, although the domain's base type may.
             let is_of_domain = field.ty.typmod >= 0
                 && self.output_domain(&base, id).and_then(SqlType::element).is_some_and(SqlType::is_domain);
+            *self.findings.has_changed_modifier.get_mut() |= is_of_domain;
+            let drops_modifier = is_of_domain || self.findings.has_differing_terms && !holds_records(field.ty);
             *field =
-                new_field(&field.name, settled_type(if is_of_domain { field.ty.with_typmod(-1) } else { field.ty }));
+                new_field(&field.name, settled_type(if drops_modifier { field.ty.with_typmod(-1) } else { field.ty }));
         }
         let traversal = has_traversal(cte).then(|| self.traversal(cte, &fields)).transpose()?;
         let mut right = Cow::Borrowed(union.right);
@@ -350,16 +351,18 @@ impl Binder<'_> {
             self.findings.has_differing_domains = true;
             return self.recursion_from(base, position, cte, union);
         }
+        // PostgreSQL refuses terms that differ in a modifier. Released programs rely on some of these, so the recursive term is
+        // then bound again for columns without modifiers.
+        let differs = |(field, given): (&Field, &Field)| loses_modifier(field.ty, given.ty);
+        if (self.findings.has_changed_modifier.get() || self.is_stored())
+            && fields[..fields.len() - added].iter().zip(step.result_fields()).any(differs)
+        {
+            self.findings.has_differing_terms = true;
+            return self.recursion_from(base, position, cte, union);
+        }
         let id = self.scopes.ctes[position].id;
         self.check_recursive_term(&cte.name, id, &step, &references)?;
-        // Both terms have the same domains here. The modifier of a domain's base type is not one of the column.
-        let mut declared: Vec<Field> = fields.clone();
-        for (field, domain) in declared.iter_mut().zip(self.result_declarations(&base, &[])) {
-            if domain.is_some() {
-                field.ty = without_modifier(field.ty);
-            }
-        }
-        self.check_recursive_union(&cte.name, union, &declared, &step)?;
+        self.check_recursive_union(&cte.name, union, &fields, &step)?;
         let types: Vec<SqlType> = fields.iter().map(|field| field.ty).collect();
         let mut base = self.convert(base, &types[..types.len() - added], union.at)?;
         let mut step = self.convert(step, &types, union.at)?;

@@ -5,7 +5,7 @@ use functions::resolve::{self, Resolver};
 use types::casts::CastContext;
 use types::{CastMethod, Datum, EvalContext, SqlType};
 
-use super::coerce::{cast, without_modifier};
+use super::coerce::cast;
 use super::lookup::QualifiedName;
 use super::scope::Clause;
 use super::{Binder, literal};
@@ -133,6 +133,7 @@ impl Binder<'_> {
             return Ok(bound);
         }
         if self.is_narrower(&bound, to) {
+            *self.findings.has_changed_modifier.get_mut() |= from.typmod >= 0 && to.typmod < 0;
             return Ok(cast(bound, CastMethod::Relabel, to, CastContext::Explicit));
         }
         self.explicit(self.without_json_null(bound, to), to, at)
@@ -247,7 +248,7 @@ impl Binder<'_> {
         }
         let (mut results, ty) = self.unify(results, "CASE")?;
         let otherwise = case.otherwise.is_some().then(|| Box::new(results.remove(0)));
-        let ty = if otherwise.is_some() { ty } else { without_modifier(ty) };
+        let ty = if otherwise.is_some() { ty } else { self.passed_on(ty, false) };
         Ok(Expr::Case { whens: conditions.into_iter().zip(results).collect(), otherwise, ty })
     }
 

@@ -7,6 +7,7 @@ use types::{AggregateKind, SqlType};
 
 use super::collation::without_collate;
 use super::columns::ColumnIds;
+use super::equal_values::EqualValues;
 use super::pending::{Pending, same_value, window_exprs};
 use super::phase::{any_column, children};
 use super::placeholder::Placeholder;
@@ -48,6 +49,17 @@ impl Grouping {
 
     fn find(&self, expr: &Expr, pending: &Pending) -> Option<usize> {
         self.keys.iter().position(|key| same_value(key, expr, &pending.subqueries))
+    }
+
+    /// Replaces an expression that is not grouped by a key with the same value. Returns false if there is none.
+    fn substitute_equal_key(&mut self, expr: &mut Expr, equal_values: &EqualValues, ids: &ColumnIds) -> bool {
+        let Some(key) = self.keys.iter().position(|key| equal_values.matches(key, expr)) else { return false };
+        // Where the key is 1.0, an equal column may be 1.00, so it becomes a key too.
+        *expr = match matches!(expr, Expr::Column { .. }) && !expr.ty().capabilities().exact {
+            true => self.add_dependent(expr.clone(), Some(key), ids),
+            false => Expr::Column { index: self.key_ids[key], ty: expr.ty() },
+        };
+        true
     }
 
     fn push(&mut self, expr: Expr, target: Option<usize>, ids: &ColumnIds) -> usize {
@@ -274,7 +286,10 @@ impl Binder<'_> {
             return Ok(());
         }
         let Expr::Column { index, .. } = *expr else {
-            return children(expr).into_iter().try_for_each(|it| self.regroup(it, grouping, pending, start));
+            let outcome = children(expr).into_iter().try_for_each(|it| self.regroup(it, grouping, pending, start));
+            let is_mended =
+                outcome.is_err() && grouping.substitute_equal_key(expr, &self.findings.equal_values, &self.ids);
+            return if is_mended { Ok(()) } else { outcome };
         };
         match Placeholder::of(index) {
             // Aggregates get their columns once the number of keys is final.
@@ -297,6 +312,7 @@ impl Binder<'_> {
                     false => grouping.add_dependent(expr.clone(), None, &self.ids),
                 };
             }
+            None if grouping.substitute_equal_key(expr, &self.findings.equal_values, &self.ids) => {}
             None => return Err(self.ungrouped(index, start)),
         }
         Ok(())
@@ -313,6 +329,7 @@ impl Binder<'_> {
     /// Whether the column is functionally dependent on the keys, because they include its table's primary key.
     fn depends_on_keys(&mut self, column: usize, keys: &[&Expr]) -> bool {
         let catalog = self.catalog();
+        let normalised_keys: Vec<Expr> = keys.iter().map(|key| self.findings.equal_values.normalised(key)).collect();
         let scope = &self.level().scope;
         let Some(relation) =
             scope.relations.iter().find(|relation| relation.columns.iter().any(|other| other.id == column))
@@ -332,7 +349,8 @@ impl Binder<'_> {
                 .iter()
                 .find(|other| other.origin.map(|(_, attnum)| attnum) == attnum)
                 .map(|other| other.id);
-            keys.iter().any(|key| matches!(key, Expr::Column { index, .. } if Some(*index) == id))
+            let is_column = |key: &Expr| matches!(key, Expr::Column { index, .. } if Some(*index) == id);
+            keys.iter().any(|key| is_column(key)) || normalised_keys.iter().any(is_column)
         });
         if is_grouped {
             self.depend_on(primary.constraint.map(|constraint| ObjectId::Constraint { table: table.oid, constraint }));

@@ -199,6 +199,9 @@ impl Binder<'_> {
         // Only a full join combines the two values, and thereby their collations.
         let ty = if kind == JoinKind::Full { ty } else { ty.with_collation(source.ty.collation) };
         let needs_cast = loses_domain(source);
+        if kind == JoinKind::Inner && takes_right && left.ty.oid == right.ty.oid {
+            self.findings.equal_values.add_joined(&left.expr(), &right.expr());
+        }
         let value = match kind {
             JoinKind::Full => Expr::Coalesce { args: values, ty },
             _ if source.ty.oid == ty.oid && needs_cast => {

@@ -35,6 +35,7 @@ mod default_collation;
 mod definition;
 mod domain;
 mod environment;
+mod equal_values;
 mod expression;
 mod from;
 mod from_function;

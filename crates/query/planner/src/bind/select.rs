@@ -230,9 +230,24 @@ impl Binder<'_> {
                     });
                     distinct_on.push(sorted.unwrap_or((expr, position)));
                 }
+                self.substitute_equal_sort_keys(&mut distinct_on, &order_by);
             }
         }
         Ok(Upper { targets, having, order_by, distinct_on })
+    }
+
+    /// Replaces the DISTINCT ON expressions for which the query would be refused by sort keys with equal values. A valid query
+    /// keeps its own, because a grouping set can make only one of two such values NULL.
+    fn substitute_equal_sort_keys(&self, on: &mut [(Expr, Option<usize>)], order_by: &[(SortKey, Option<usize>)]) {
+        if order_by.iter().all(|(key, _)| on.iter().any(|(expr, _)| expr.same_as(&key.expr))) {
+            return;
+        }
+        for item in on.iter_mut().filter(|(expr, _)| !order_by.iter().any(|(key, _)| key.expr.same_as(expr))) {
+            let equal = order_by.iter().find(|(key, _)| self.findings.equal_values.matches(&key.expr, &item.0));
+            if let Some((key, position)) = equal {
+                *item = (key.expr.clone(), *position);
+            }
+        }
     }
 
     /// Rewrites everything that is evaluated after the aggregation over its output. `exprs` starts with the select
@@ -351,10 +366,13 @@ impl Binder<'_> {
                 keys.push(SortKey { expr, ..key });
                 continue;
             }
-            let index = place(&mut exprs, key.expr, position);
+            let mut index = place(&mut exprs, key.expr, position);
             if distinct && index >= width {
+                let unlisted = exprs.remove(index);
+                let equal = exprs.iter().position(|target| self.findings.equal_values.matches(target, &unlisted));
                 let message = "for SELECT DISTINCT, ORDER BY expressions must appear in select list";
-                return Err(self.error_at(item.expr.at, sqlstate::INVALID_COLUMN_REFERENCE, message));
+                index =
+                    equal.ok_or_else(|| self.error_at(item.expr.at, sqlstate::INVALID_COLUMN_REFERENCE, message))?;
             }
             keys.push(SortKey { expr: Expr::Column { index, ty }, ..key });
         }

@@ -1,5 +1,6 @@
 //! The parts of the binder's state.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -8,6 +9,7 @@ use syntax::ast;
 use types::{Oid, SqlType};
 
 use super::cte::CteInScope;
+use super::equal_values::EqualValues;
 use super::privileges::Needs;
 use super::scope::Level;
 use super::{CatalogColumn, CurrentOf, CursorKey, Lifted};
@@ -68,6 +70,11 @@ pub(super) struct Findings {
     pub calls_volatile_routine: bool,
     pub has_dependent_literals: bool,
     pub has_explicit_collation: bool,
+    /// A cast or a construct such as CASE has dropped or passed on a type modifier. The terms of a recursive query may then differ in it.
+    pub has_changed_modifier: Cell<bool>,
+    /// The terms of a recursive query have differed in a modifier. The columns of recursive queries then have none.
+    pub has_differing_terms: bool,
     /// The terms of a recursive query have differed in a domain. The columns of recursive queries then have their base types.
     pub has_differing_domains: bool,
+    pub equal_values: EqualValues,
 }

@@ -156,7 +156,7 @@ impl Binder<'_> {
             inner = self.ids.project(inner, vec![value]);
         }
         let ty = if element.nested_element().is_some() { element } else { self.array_type(element, at)? };
-        Ok(self.pend(query.fingerprint, inner, bindings, ApplyKind::Array, ty))
+        Ok(self.pend(query.fingerprint, inner, bindings, ApplyKind::Array, self.passed_on(ty, true)))
     }
 
     pub(super) fn in_query(

@@ -126,8 +126,11 @@ impl Binder<'_> {
                 }
                 let mut named = targets.iter().enumerate().filter(|(_, target)| target.name == name.text);
                 let Some((position, first)) = named.next() else { return Ok(None) };
+                let equal_values = &self.findings.equal_values;
+                let others: Vec<_> =
+                    named.filter(|(_, other)| !equal_values.matches(&other.expr, &first.expr)).collect();
                 let subqueries = &self.level().pending.subqueries;
-                if named.any(|(_, other)| !same_value(&other.expr, &first.expr, subqueries)) {
+                if others.iter().any(|(_, other)| !same_value(&other.expr, &first.expr, subqueries)) {
                     return Err(self.error_at(
                         written.at,
                         sqlstate::AMBIGUOUS_COLUMN,

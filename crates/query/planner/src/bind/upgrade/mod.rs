@@ -1,11 +1,8 @@
 //! Converts the definitions that older releases stored, with one module for each step. [`catalog::upgrade`] has the overview.
 
 mod differences;
-mod draft;
-mod repairs;
 mod version_2;
 mod version_7;
-mod version_9;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -45,6 +42,5 @@ fn convert(catalog: &mut Catalog, id: DescriptorId, pending: &mut BTreeSet<Descr
         Descriptor::Routine(routine) => version_7.convert_routine(catalog, Arc::make_mut(routine)),
         _ => unreachable!("only relations and routines have outdated forms"),
     }
-    version_9::convert(catalog, &mut descriptor);
     catalog.put(committed, descriptor);
 }

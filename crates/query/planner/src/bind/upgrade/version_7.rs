@@ -71,7 +71,7 @@ impl Version7 {
         }
     }
 
-    /// Converts a query of version 7, and returns its plan. `None` if it is of a later version, or does not bind as it is.
+    /// Converts a query of version 7, and returns its plan. `None` if it is of a later version, or does not bind any more.
     fn convert(
         &self,
         catalog: &Catalog,
@@ -92,7 +92,7 @@ impl Version7 {
         let Ok((plan, mut recorded)) = record(catalog, database, &open, routine) else {
             *query = Arc::new(StoredQuery {
                 choices: visible,
-                provenance: Provenance::Version9 { is_changed: true },
+                provenance: Provenance::Changed,
                 ..StoredQuery::clone(query)
             });
             return None;
@@ -106,7 +106,7 @@ impl Version7 {
 }
 
 /// Binds a query by its own bindings, and returns what this release records for it.
-pub(super) fn record(
+fn record(
     catalog: &Catalog,
     database: Oid,
     query: &Arc<StoredQuery>,
