@@ -4,6 +4,7 @@
 //! rows before a later write of its transaction, and at READ COMMITTED before any later query. A data error still waits for the
 //! FETCH that reaches its row, unless the cursor is WITH HOLD.
 
+pub mod changed_keys;
 mod current_of;
 pub mod state;
 
@@ -14,7 +15,7 @@ use sqlstate::{SqlError, SqlResult};
 use syntax::ast::FetchDirection;
 use types::Row;
 
-pub use self::current_of::{fill_current_of, note_changed_key, note_write};
+pub use self::current_of::fill_current_of;
 use self::state::{Cursor, CursorOptions, no_such_cursor};
 use super::execution::Consumer;
 use super::portal::{CursorMark, Portal, PortalChanges, Progress};
@@ -50,7 +51,9 @@ pub async fn open(cx: &StatementContext, name: &str, request: Request<'_>, optio
     let scrolls = options.scroll.unwrap_or(!described.as_ref().is_some_and(|planned| planned.locks));
     let memory = cx.server().statement_budget(&cx.state().active());
     let seen = scrolls.then(|| HeldRows::charged_to(memory.reservation()));
-    let cursor = Cursor { seen, ..Cursor::new(options, cx.started_at, fields) };
+    let changed_keys =
+        portals.key_watchers.watch(described.as_ref().map_or(&[][..], |planned| &planned.cursor_keys[..]));
+    let cursor = Cursor { seen, ..Cursor::new(options, cx.started_at, fields, changed_keys) };
     let depth = cx.session.block(|block| block.depth()).unwrap_or(0);
     portals.create(
         name,
@@ -133,7 +136,9 @@ async fn adopt(cx: &StatementContext, portal: &mut Portal) -> SqlResult<()> {
         portal.progress = Progress::Running(Box::new(execution));
     }
     let (options, position) = (CursorOptions { scroll: Some(false), ..CursorOptions::default() }, portal.rows_sent);
-    portal.cursor = Some(Box::new(Cursor { position, ..Cursor::new(options, cx.started_at, fields) }));
+    let keys = portal.described.as_ref().map_or(&[][..], |planned| &planned.cursor_keys[..]);
+    let changed_keys = cx.session.portals.key_watchers.watch(keys);
+    portal.cursor = Some(Box::new(Cursor { position, ..Cursor::new(options, cx.started_at, fields, changed_keys) }));
     Ok(())
 }
 

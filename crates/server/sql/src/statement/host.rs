@@ -479,11 +479,11 @@ impl StatementState for SessionHost {
     }
 
     fn note_write(&self, ctx: &Context, table: &Table, deletes: bool) -> bool {
-        super::cursor::note_write(&self.cx().session.portals, ctx, table, deletes)
+        self.cx().session.portals.key_watchers.note_write(ctx, table, deletes)
     }
 
     fn note_changed_key(&self, ctx: &Context, table: &Table, key: &Key, values: &[Datum]) -> SqlResult<()> {
-        super::cursor::note_changed_key(&self.cx().session.portals, ctx, table, key, values)
+        self.cx().session.portals.key_watchers.note_changed_key(ctx, table, key, values)
     }
 
     fn client(&self) -> &txn::TxnClient {

@@ -18,6 +18,7 @@ use sqlstate::{SqlError, SqlResult};
 use types::{Oid, Row};
 
 use super::by_name::ByName;
+use super::cursor::changed_keys::KeyWatchers;
 use super::cursor::state::Cursor;
 use super::results::StoredResult;
 use super::{BoundParameters, Execution, Formats, Planned, Prepared};
@@ -135,6 +136,7 @@ pub struct Portals {
     has_any: AtomicBool,
     may_have_running: AtomicBool,
     created: AtomicU64,
+    pub(super) key_watchers: KeyWatchers,
 }
 
 /// A portal that is taken out of the table while it runs. Dropping this puts it back.

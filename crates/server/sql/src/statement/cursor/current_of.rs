@@ -1,20 +1,16 @@
 //! Fills in the key of the row that WHERE CURRENT OF refers to.
 
 use catalog::Table;
-use executor::Context;
 use functions::Expr;
-use keyspace::Key;
 use planner::bind::CurrentOf;
 use sqlstate::{SqlError, SqlResult};
-use types::{Datum, Oid, spilled};
+use types::{Datum, Oid};
 
-use super::state::{ChangedKeys, no_such_cursor};
+use super::changed_keys::includes;
+use super::state::{Cursor, no_such_cursor};
 use crate::statement::StatementContext;
 use crate::statement::planning::Invocation;
-use crate::statement::portal::{Portal, Portals};
-
-/// The memory of an entry of [`ChangedKeys`], apart from its two keys.
-const ENTRY_BYTES: usize = 96;
+use crate::statement::portal::Portal;
 
 pub fn fill_current_of(cx: &StatementContext, invocation: &mut Invocation) -> SqlResult<()> {
     let Invocation { planned, slots, .. } = invocation;
@@ -35,71 +31,23 @@ pub fn fill_current_of(cx: &StatementContext, invocation: &mut Invocation) -> Sq
     Ok(())
 }
 
-/// Records a deletion in the cursors over `table`. Returns whether one of them has seen any.
-pub fn note_write(portals: &Portals, ctx: &Context, table: &Table, deletes: bool) -> bool {
-    let mut has_seen_deletion = false;
-    for_cursors_over(portals, ctx, table, |changed| {
-        changed.has_seen_deletion |= deletes;
-        has_seen_deletion |= changed.has_seen_deletion;
-    });
-    has_seen_deletion
-}
-
-/// Records in the cursors over `table` that a row has left or taken the primary key `key`, which consists of `values`.
-pub fn note_changed_key(portals: &Portals, ctx: &Context, table: &Table, key: &Key, values: &[Datum]) -> SqlResult<()> {
-    let mut outcome = Ok(());
-    for_cursors_over(portals, ctx, table, |ChangedKeys { rows, held, .. }| {
-        if outcome.is_ok() {
-            let values = encoded(values);
-            outcome = held.get_or_insert_with(|| ctx.reservation()).grow(ENTRY_BYTES + values.len() + key.len());
-            // The first write stays, because a rollback may undo only the later ones.
-            rows.entry((values, table.oid)).or_insert_with(|| (ctx.snapshot().command, key.clone()));
-        }
-    });
-    Ok(outcome?)
-}
-
-fn for_cursors_over(portals: &Portals, ctx: &Context, table: &Table, mut action: impl FnMut(&mut ChangedKeys)) {
-    let reads_table = |source: &Table| {
-        includes(source, table) || ctx.shared.catalog.ancestors(table).iter().any(|it| it.oid == source.oid)
-    };
-    portals.for_each(|portal| {
-        let (Some(cursor), Some(query)) = (&mut portal.cursor, &portal.described) else { return };
-        if query.cursor_keys.iter().any(|key| reads_table(&key.table)) {
-            action(&mut cursor.changed_keys);
-        }
-    });
-}
-
-fn encoded(values: &[Datum]) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    spilled::put_row(&mut bytes, values.iter());
-    bytes
-}
-
-fn includes(table: &Table, other: &Table) -> bool {
-    table.oid == other.oid || table.members().contains(&other.oid)
-}
-
 /// Fails if a write that has not been rolled back has changed the key of the cursor's row, or has given it to another row.
-fn require_unchanged(cx: &StatementContext, changed: &ChangedKeys, key: &[Datum], table: &Table) -> SqlResult<()> {
-    let Some(open) = cx.session.open().filter(|_| !changed.rows.is_empty()) else { return Ok(()) };
-    let (tables, values) = match key {
+fn require_unchanged(cx: &StatementContext, cursor: &Cursor, key: &[Datum], table: &Table) -> SqlResult<()> {
+    let (oid, values) = match key {
         [Datum::Record(key)]
             if let (true, [Datum::Oid(member), own @ ..]) = (table.is_hierarchy(), &key.fields[..]) =>
         {
-            (Oid(*member)..=Oid(*member), encoded(own))
+            (Oid(*member), own)
         }
-        _ => (Oid(0)..=Oid(u32::MAX), encoded(key)),
+        _ => (table.oid, key),
     };
-    for (command, key) in changed.rows.range((values.clone(), *tables.start())..=(values, *tables.end())).map(|it| it.1)
+    let first_write = cursor.changed_keys.lock().first_write(oid, values);
+    if let Some((command, key)) = first_write
+        && let Some(open) = cx.session.open()
+        && open.txn.writes().write_since(command, &key)?.is_some()
     {
-        if open.txn.writes().write_since(*command, key)?.is_some() {
-            return Err(SqlError::not_supported(
-                "WHERE CURRENT OF on a row whose primary key has changed or been reused",
-            )
+        return Err(SqlError::not_supported("WHERE CURRENT OF on a row whose primary key has changed or been reused")
             .with_hint("Make all changes of the row in one UPDATE, or name it by its new key."));
-        }
     }
     Ok(())
 }
@@ -129,7 +77,7 @@ fn current_key(cx: &StatementContext, portal: &Portal, name: &str, clause: &Curr
     if key.iter().any(Datum::is_null) {
         return Err(SqlError::not_supported("WHERE CURRENT OF in a partition whose primary key its parent lacks"));
     }
-    require_unchanged(cx, &cursor.changed_keys, key, &source.table)?;
+    require_unchanged(cx, cursor, key, &source.table)?;
     Ok(match key {
         // The key of a hierarchy is a member's OID followed by that member's key.
         [Datum::Record(key)] if source.table.is_hierarchy() && !clause.table.is_hierarchy() => match &key.fields[..] {

@@ -1,14 +1,14 @@
 //! The options of a cursor, its position, and the rows that it remembers.
 
-use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use env::Reservation;
+use env::sync::Mutex;
 use executor::HeldRows;
-use keyspace::Key;
 use planner::plan::Field;
 use sqlstate::SqlError;
-use txn::CommandId;
-use types::{Oid, Row};
+use types::Row;
+
+use super::changed_keys::ChangedKeys;
 
 #[derive(Clone, Copy, Default)]
 pub struct CursorOptions {
@@ -30,23 +30,17 @@ pub struct Cursor {
     pub(in crate::statement) position: u64,
     /// Whether a cursor that cannot scroll has moved past its last row.
     pub(in crate::statement) is_past_end: bool,
-    pub(super) changed_keys: ChangedKeys,
-}
-
-/// The primary keys that rows have left or taken since a cursor was opened. WHERE CURRENT OF cannot find those rows.
-#[derive(Default)]
-pub(super) struct ChangedKeys {
-    /// By the encoded values of the key, and its table: the command of the first write, and that key.
-    pub rows: BTreeMap<(Vec<u8>, Oid), (CommandId, Key)>,
-    pub held: Option<Reservation>,
-    /// The transaction has deleted a row of the cursor's tables. Until then no new row can take the key of one of the cursor's.
-    pub has_seen_deletion: bool,
+    pub(super) changed_keys: Arc<Mutex<ChangedKeys>>,
 }
 
 impl Cursor {
     /// A cursor before its first row, which cannot scroll.
-    pub(super) fn new(options: CursorOptions, declared_at: i64, fields: Vec<Field>) -> Cursor {
-        let changed_keys = ChangedKeys::default();
+    pub(super) fn new(
+        options: CursorOptions,
+        declared_at: i64,
+        fields: Vec<Field>,
+        changed_keys: Arc<Mutex<ChangedKeys>>,
+    ) -> Cursor {
         Cursor {
             options,
             declared_at,
