@@ -69,7 +69,7 @@ fn print(catalog: &Catalog, query: &StoredQuery) -> String {
 fn the_text_of_version_2_is_bound() {
     let mut table = table(&[("a", SqlType::INT4), ("b", SqlType::INT4)]);
     table.database = DATABASE;
-    table.columns[0].default = Some(StoredExpr::from_text("1 + 1"));
+    table.columns[0].default = Some(StoredExpr::from_text("length(gen_random_bytes(2))"));
     table.columns[1].default = Some(StoredExpr::from_text("no_such_function()"));
     let text = |text: &str, used| StoredQuery {
         provenance: Provenance::Version2,

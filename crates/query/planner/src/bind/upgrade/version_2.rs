@@ -5,19 +5,37 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, Choices, Provenance, RelationKind, SearchPath, StoredExpr, StoredQuery, TableDescriptor};
+use catalog::{
+    Catalog, Choices, ExtensionDescriptor, Provenance, RelationKind, SearchPath, StoredExpr, StoredQuery,
+    TableDescriptor,
+};
 use functions::Expr;
 use sqlstate::SqlResult;
-use types::SqlType;
 use types::casts::CastContext;
+use types::{Oid, SqlType};
 
 use crate::bind::{Binder, Definition, Environment, bind_definition, bind_view};
 
+/// The extensions whose functions needed no CREATE EXTENSION, each with an OID under which it is installed during the binding.
+const IMPLICIT_EXTENSIONS: [(&str, u32); 2] = [("pgcrypto", u32::MAX), ("uuid-ossp", u32::MAX - 1)];
+
 pub(super) fn convert(catalog: &Catalog, table: &mut TableDescriptor) {
+    let is_text = |stored: &StoredExpr| stored.text().is_some();
+    if !table.columns.iter().flat_map(|it| &it.default).chain(table.checks.iter().map(|it| &it.condition)).any(is_text)
+        && table.query().is_none_or(|query| query.provenance != Provenance::Version2)
+    {
+        return;
+    }
     // That release found the functions of an extension under any search path.
+    let catalog = &with_implicit_extensions(catalog, table);
     let mut path = SearchPath::empty(table.database);
-    path.schemas.push(table.schema);
-    path.schemas.extend(catalog.extensions(table.database).into_iter().map(|extension| extension.schema));
+    let of_extensions = catalog.extensions(table.database).into_iter().map(|extension| extension.schema);
+    for schema in [table.schema].into_iter().chain(of_extensions) {
+        // The functions of a schema that is listed twice would be ambiguous.
+        if !path.schemas.contains(&schema) {
+            path.schemas.push(schema);
+        }
+    }
 
     let original = table.clone();
     let defaults = table.columns.iter_mut().filter_map(|column| Some((column.default.as_mut()?, column.ty)));
@@ -37,6 +55,16 @@ pub(super) fn convert(catalog: &Catalog, table: &mut TableDescriptor) {
         let bound = bound.map_or_else(|_| StoredQuery::clone(query), |(_, bound)| bound);
         *query = Arc::new(StoredQuery { choices: Choices::default(), provenance: Provenance::Version7, ..bound });
     }
+}
+
+fn with_implicit_extensions(catalog: &Catalog, table: &TableDescriptor) -> Catalog {
+    let (mut extended, database, schema) = (catalog.clone(), table.database, table.schema);
+    for (name, oid) in IMPLICIT_EXTENSIONS.into_iter().filter(|(name, _)| catalog.extension(database, name).is_none()) {
+        let extension =
+            ExtensionDescriptor { oid: Oid(oid), database, schema, name: name.to_owned(), ..Default::default() };
+        extended.put(Default::default(), extension.into());
+    }
+    extended
 }
 
 fn bind_expression(environment: Environment<'_>, table: &TableDescriptor, ty: SqlType) -> SqlResult<Expr> {
