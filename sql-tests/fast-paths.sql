@@ -131,7 +131,7 @@ SELECT n, md5(body) FROM essay
 -- node: 3
 UPDATE item SET b = 2 WHERE id = 2 RETURNING b
 
--- case: speculation
+-- case: validated commit
 -- node: 1
 SELECT sum(b) FROM item
 

@@ -49,7 +49,10 @@ fn methods_count_in_every_file_but_not_for_traits_or_tests() {
     let folder = tempfile::tempdir().unwrap();
     let write = |name: &str, text: &str| std::fs::write(folder.path().join(name), text).unwrap();
     write("lib.rs", "mod a; mod b; pub struct T; impl T { fn one() {} #[cfg(test)] fn for_tests() {} }");
-    write("a.rs", "use crate::T; impl T { const N: u8 = 0; fn two(&self) {} } impl Drop for T { fn drop(&mut self) {} }");
+    write(
+        "a.rs",
+        "use crate::T; impl T { const N: u8 = 0; fn two(&self) {} } impl Drop for T { fn drop(&mut self) {} }",
+    );
     write("b.rs", "struct T<X>(X); impl<X> T<X> { fn other() {} } impl crate::T { fn three() {} }");
     assert_eq!(method_counts(&folder.path().join("lib.rs")), [("T".to_owned(), 3), ("T".to_owned(), 1)]);
 }
