@@ -1,6 +1,6 @@
-//! Counts that may only fall. A commit that raises one changes its number here, and its message says why nothing else would do.
+//! Counts that may only fall. A commit that raises one changes its limit here, and its message says why nothing else would do.
 //!
-//! A count below its number fails too, so that the next change cannot use up the gain unnoticed.
+//! A count below its limit fails too, so that the next change cannot use up the gain unnoticed.
 
 use std::cmp::Reverse;
 

@@ -14,7 +14,7 @@ use txn::{Directory, TxnResult};
 
 use crate::Cluster;
 
-/// The endpoint of `node`, which knows nodes 1 to `peers`. A node's address is its number.
+/// The endpoint of `node`, which knows nodes 1 to `peers`. A node's address is its ID.
 pub fn join(network: &InProcessNetwork, env: Env, node: NodeId, peers: u64) -> Arc<dyn Transport> {
     let info = |peer: u64| NodeInfo {
         node: NodeId(peer),

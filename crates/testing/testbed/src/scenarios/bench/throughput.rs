@@ -159,8 +159,8 @@ fn rates(contenders: &[Contender], seconds: u32) -> Result<Vec<f64>> {
 }
 
 impl Contender {
-    /// Starts nodes up to `count` or the cluster's size. Each starts within its `share`, by which it chooses its number of
-    /// threads, and then has `share_afterwards`.
+    /// Starts nodes up to `count` or the cluster's size. Each starts within its `share`, which decides how many
+    /// threads it runs, and then has `share_afterwards`.
     fn grow(&mut self, count: Node, share: u32, share_afterwards: Option<u32>) -> Result<()> {
         for node in self.cluster.shape.count + 1..=count.min(self.size) {
             let quota = Quota::create(&format!("{}-{node}", self.cluster.shape.base_port))?;
