@@ -7,6 +7,7 @@ mod faults;
 mod hot_path;
 mod large;
 mod nested;
+mod orphaned_locks;
 mod parent_checks;
 mod reuse;
 mod shared_requests;

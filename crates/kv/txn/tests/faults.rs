@@ -31,7 +31,7 @@ type Ledger = Arc<Mutex<BTreeMap<Key, ReportedOutcome>>>;
 
 #[test]
 fn reported_outcomes_match_the_store_under_faults() {
-    for seed in 1..=30 {
+    for seed in 1..=100 {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
         runtime.block_on(run(seed));
     }

@@ -7,7 +7,8 @@
 //! A delayed lock request, or a prewrite that reacquires a lock to validate it, can leave a lock without an intent. The
 //! waiter then asks the holder's node whether the transaction is open and has requested locks. If not, releasing the
 //! lock is safe: requested locks are validated at commit, and the keys of a commit in progress are registered as
-//! in-flight writes. For the same reason, the transactions of a node that seems to be gone may be ended (rule 47).
+//! in-flight writes. For the same reason, the transactions of a node that seems to be gone may be ended (rule 47). Without a
+//! waiter, `store/orphaned_locks.rs` asks the same question.
 
 use std::time::Duration;
 

@@ -5,6 +5,7 @@
 
 mod maintenance;
 mod metadata;
+mod orphaned_locks;
 mod recovery_point;
 mod watchdog;
 
@@ -70,6 +71,7 @@ impl Store {
         log_loop.start()?;
         shared.env.spawn_thread("disk watchdog", watchdog::detect_stalls(Arc::downgrade(&shared)));
         shared.env.spawn("disk room", watchdog::track_free_space(Arc::downgrade(&shared)));
+        shared.env.spawn("orphaned locks", orphaned_locks::sweep(Arc::downgrade(&shared)));
         shared.env.spawn_thread("log loop", log_loop.run());
         Ok(Store { shared })
     }

@@ -398,6 +398,19 @@ impl Locks {
         self.publish(&mut state, changes);
     }
 
+    /// Releases the locks of a transaction whose node does not know it. Unlike [`Locks::end`], it admits later requests.
+    pub fn release_all(&self, txn: TxnId) {
+        self.revocations.fetch_add(1, Ordering::SeqCst);
+        let mut state = self.state.lock();
+        let changes = state.table.release(txn, None);
+        self.publish(&mut state, changes);
+    }
+
+    /// See [`LockTable::owners_with_nodes`].
+    pub fn owners(&self) -> Vec<(TxnId, NodeId)> {
+        self.state.lock().table.owners_with_nodes()
+    }
+
     /// Downgrades these locks, after a rollback to a savepoint.
     pub fn weaken(&self, txn: TxnId, keys: &[(Key, LockMode)]) {
         if keys.is_empty() {

@@ -363,14 +363,18 @@ impl LockTable {
 
     /// The transactions of `node` that began before `before`.
     pub fn owned_by_session(&self, node: NodeId, before: Timestamp) -> Vec<TxnId> {
+        let is_meant = |(txn, of): &(TxnId, NodeId)| *of == node && txn.start() < before;
+        self.owners_with_nodes().into_iter().filter(is_meant).map(|(txn, _)| txn).collect()
+    }
+
+    /// The transactions that hold or await a lock or have an intention, in ascending order.
+    pub fn owners_with_nodes(&self) -> Vec<(TxnId, NodeId)> {
         let owners = self.owners.iter().map(|(txn, owner)| (*txn, owner.node));
         let owners = owners.chain(self.packed.owners().iter().map(|(txn, node)| (*txn, *node)));
-        let owners = owners.chain(self.intentions.list().iter().map(|it| (it.txn, it.node)));
-        let mut txns: Vec<TxnId> =
-            owners.filter(|(txn, of)| *of == node && txn.start() < before).map(|(txn, _)| txn).collect();
-        txns.sort_unstable();
-        txns.dedup();
-        txns
+        let mut owners = Vec::from_iter(owners.chain(self.intentions.list().iter().map(|it| (it.txn, it.node))));
+        owners.sort_unstable();
+        owners.dedup();
+        owners
     }
 
     /// The transactions that may hold an explicit lock. One may occur twice.
