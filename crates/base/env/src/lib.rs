@@ -89,10 +89,6 @@ pub trait Host: Send + Sync + 'static {
     }
     fn random_u64(&self) -> u64;
     fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()>;
-    /// Sleeps for at most [`POLL_INTERVAL`]. It is cheaper than [`Host::sleep`] if it is usually cancelled.
-    fn next_poll(&self) -> BoxFuture<'static, ()> {
-        self.sleep(POLL_INTERVAL)
-    }
     /// Runs `task` to its end, or until the host stops (a simulated node crashes).
     fn spawn(&self, name: &'static str, task: BoxFuture<'static, ()>);
     /// Runs `task` on a dedicated thread, for loops that make blocking disk calls. The simulator runs it like any other
@@ -242,11 +238,10 @@ impl Env {
         let (mut left, mut found) = (duration, 0);
         loop {
             let pause = left.min(POLL_INTERVAL);
-            let is_first = left == duration && pause == POLL_INTERVAL;
             tokio::select! {
                 biased;
                 output = &mut future => return Ok(output),
-                () = if is_first { self.0.host.next_poll() } else { self.sleep(pause) } => {}
+                () = self.sleep(pause) => {}
             }
             left -= pause;
             let seen = look();

@@ -5,17 +5,14 @@
     reason = "this is where the operating system's clock, threads and randomness enter"
 )]
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use rustix::time::{ClockId, clock_gettime};
-use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 
 use crate::task_priority::{OF_THREAD, TaskPriority};
 use crate::workers::{low_priority_runtime, supervised};
-use crate::{BoxFuture, Host, Mono, POLL_INTERVAL};
+use crate::{BoxFuture, Host, Mono};
 
 /// Competing with one busy thread, background work gets a seventh of the core at this niceness.
 #[cfg(target_os = "linux")]
@@ -25,14 +22,11 @@ const BACKGROUND_NICENESS: i32 = 8;
 #[derive(Debug)]
 pub struct Os {
     runtime: tokio::runtime::Handle,
-    /// One timer serves all callers of [`Host::next_poll`]. A timer for each would wake the runtime's parked thread each time.
-    poll: Arc<Notify>,
-    is_poll_armed: Arc<AtomicBool>,
 }
 
 impl Os {
     pub fn new() -> Os {
-        Os { runtime: tokio::runtime::Handle::current(), poll: Arc::default(), is_poll_armed: Arc::default() }
+        Os { runtime: tokio::runtime::Handle::current() }
     }
 }
 
@@ -63,19 +57,6 @@ impl Host for Os {
 
     fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {
         Box::pin(tokio::time::sleep(duration))
-    }
-
-    fn next_poll(&self) -> BoxFuture<'static, ()> {
-        let polled = self.poll.clone().notified_owned();
-        if !self.is_poll_armed.swap(true, Ordering::SeqCst) {
-            let (poll, is_armed) = (self.poll.clone(), self.is_poll_armed.clone());
-            self.runtime.spawn(async move {
-                tokio::time::sleep(POLL_INTERVAL).await;
-                is_armed.store(false, Ordering::SeqCst);
-                poll.notify_waiters();
-            });
-        }
-        Box::pin(polled)
     }
 
     fn spawn(&self, _name: &'static str, task: BoxFuture<'static, ()>) {

@@ -19,7 +19,7 @@ use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::task::block_in_place;
 
 use crate::task_priority::{IS_URGENT, OF_TASK, OF_THREAD, TaskPriority};
-use crate::{BoxFuture, starvation};
+use crate::{BoxFuture, cork, starvation};
 
 /// The stack of a thread that runs statements. Only the pages that a deep recursion touches take memory. Unoptimised code has
 /// larger frames.
@@ -64,6 +64,8 @@ enum Polling {
 
 thread_local! {
     static POLLING: Cell<Polling> = const { Cell::new(Polling::No) };
+    /// True for the threads of [`node_runtime`], whose workers run their tasks in [turns](cork).
+    static HAS_TURNS: Cell<bool> = const { Cell::new(false) };
 }
 
 /// The runtime of a node with up to `sessions` sessions, each of which may occupy a thread.
@@ -90,11 +92,15 @@ fn start_runtime(builder: &mut Builder, sessions: usize, priority: TaskPriority)
         .max_blocking_threads(BLOCKING_THREADS + sessions)
         .on_thread_start(move || {
             interrupt::supervise_thread(STACK_BYTES, &TokioWorker);
-            if priority == TaskPriority::Low {
-                lower_thread();
+            match priority {
+                TaskPriority::Normal => HAS_TURNS.set(true),
+                TaskPriority::Low => lower_thread(),
             }
         })
-        .on_thread_park(release_stack)
+        .on_thread_park(|| {
+            cork::end_turn();
+            release_stack();
+        })
         .on_thread_stop(interrupt::end_thread)
         .build()?;
     let handle = runtime.handle().clone();
@@ -140,6 +146,9 @@ impl Future for Supervised {
         starvation::give_way();
         POLLING.set(Polling::Untimed);
         OF_TASK.set(Some(*priority));
+        if HAS_TURNS.get() {
+            cork::begin_poll();
+        }
         let _end = EndOfPoll;
         let progress = account.charge(|| future.as_mut().poll(cx));
         *priority = TaskPriority::current();
@@ -163,6 +172,7 @@ impl Drop for EndOfPoll {
     fn drop(&mut self) {
         OF_TASK.set(None);
         IS_URGENT.set(false);
+        cork::end_poll();
         if let Polling::Timed { periods: 1.., .. } = POLLING.replace(Polling::No) {
             long_polls().fetch_sub(1, Relaxed);
             release_stack();
@@ -191,6 +201,10 @@ struct TokioWorker;
 impl Worker for TokioWorker {
     fn on_progress(&self) -> Duration {
         starvation::give_way();
+        // Even a short poll may make one call, because the steps are counted across polls.
+        if matches!(POLLING.get(), Polling::Timed { .. }) {
+            cork::end_turn();
+        }
         let periods = match POLLING.get() {
             Polling::Untimed => 0,
             Polling::Timed { since, periods } if since.elapsed() >= POLL_TIME_MAX => {
@@ -206,6 +220,7 @@ impl Worker for TokioWorker {
     }
 
     fn run_blocking(&self, work: &mut dyn FnMut()) {
+        cork::end_turn();
         block_in_place(work);
     }
 }

@@ -12,7 +12,7 @@ use std::time::Duration;
 use env::{Env, Mono};
 use keyspace::{NodeId, RangeId};
 
-use crate::{KvError, KvResult, Network, NetworkError, Request, Response};
+use crate::{KvError, KvResult, Network, NetworkError, Request, Response, prompt_response};
 
 const PAUSES: env::Backoff = env::Backoff::new(Duration::from_millis(2), Duration::from_millis(50));
 
@@ -210,11 +210,26 @@ pub async fn call_once<S: LeaderSearch>(
     let other_leader = || search.local_hint().filter(|leader| *leader != node);
     let response = match search.timeout(node) {
         None => call.await?,
-        Some(timeout) => match env.timeout_unless(timeout, call, other_leader).await {
+        Some(timeout) => match await_response(env, network, node, call, timeout, other_leader).await {
             Ok(response) => response?,
             Err(None) => return Err(NetworkError::Timeout(node)),
             Err(leader) => return Ok(Err(KvError::NotLeader { range: search.range(), leader })),
         },
     };
     S::reply(response).ok_or_else(|| NetworkError::Refused { node, why: "unexpected kind of response".to_owned() })
+}
+
+/// Waits for a call to `node`, until the timeout or until `other_leader` keeps naming a node, which is then the error.
+pub async fn await_response<F: Future + Unpin>(
+    env: &Env,
+    network: &dyn Network,
+    node: NodeId,
+    mut call: F,
+    timeout: Duration,
+    other_leader: impl Fn() -> Option<NodeId>,
+) -> Result<F::Output, Option<NodeId>> {
+    match prompt_response(network, node, &mut call).await {
+        Some(response) => Ok(response),
+        None => Box::pin(env.timeout_unless(timeout, call, other_leader)).await,
+    }
 }

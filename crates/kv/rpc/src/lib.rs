@@ -45,5 +45,7 @@ mod testing;
 
 pub use error::{AskError, KvError, KvResult, NetworkError};
 pub use in_process::{Content, Fate, InProcessEndpoint, InProcessNetwork, Message, Passage, Process};
-pub use network::{BoxFuture, Lane, LinkHealth, Network, RaftEnvelope, Request, Response, Service, Transport};
+pub use network::{
+    BoxFuture, Lane, LinkHealth, Network, RaftEnvelope, Request, Response, Service, Transport, prompt_response,
+};
 pub use tcp::{Claim, Listening, TcpNetwork};

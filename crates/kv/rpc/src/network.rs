@@ -2,6 +2,7 @@
 
 use std::pin::Pin;
 use std::sync::Arc;
+use std::task::Poll;
 
 use bytes::Bytes;
 use keyspace::{NodeId, RangeId, ReplicaId};
@@ -72,6 +73,12 @@ pub trait Network: Send + Sync + 'static {
     /// Dropping the future does not cancel the request, unless it is a call to this node.
     fn call(&self, to: NodeId, request: Request) -> BoxFuture<'_, Result<Response, NetworkError>>;
 
+    /// True if a call to the node wakes its caller within a quarter of a second even without a response. The caller then
+    /// needs no timer for a [`prompt_response`].
+    fn reminds_callers(&self, _to: NodeId) -> bool {
+        false
+    }
+
     /// False if a call to another node would first have to connect, and so may well fail.
     fn is_connected(&self, _to: NodeId) -> bool {
         true
@@ -79,6 +86,20 @@ pub trait Network: Send + Sync + 'static {
 
     /// Sends raft messages without waiting. They may be lost.
     fn send_raft(&self, to: NodeId, envelopes: Vec<RaftEnvelope>);
+}
+
+/// Waits for the response to a call, for as long as that needs no timer. After `None` the call is still pending.
+pub fn prompt_response<F: Future + Unpin>(
+    network: &dyn Network,
+    to: NodeId,
+    call: &mut F,
+) -> impl Future<Output = Option<F::Output>> {
+    let mut may_wait = network.reminds_callers(to);
+    std::future::poll_fn(move |cx| match Pin::new(&mut *call).poll(cx) {
+        Poll::Ready(response) => Poll::Ready(Some(response)),
+        Poll::Pending if std::mem::take(&mut may_wait) => Poll::Pending,
+        Poll::Pending => Poll::Ready(None),
+    })
 }
 
 /// The management interface of a network: this node's identity, its service, and the addresses of its peers.

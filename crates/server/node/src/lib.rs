@@ -58,5 +58,8 @@ pub use types::NAME_BYTES_MAX;
 
 /// The tuning constants that the crates of a node declare.
 pub fn static_knobs() -> impl Iterator<Item = &'static dyn env::AnyKnob> {
-    [rpc::knobs::ALL, placement::knobs::ALL, ranges::knobs::ALL, maintenance::knobs::ALL].into_iter().flatten().copied()
+    [env::cork::knobs::ALL, rpc::knobs::ALL, placement::knobs::ALL, ranges::knobs::ALL, maintenance::knobs::ALL]
+        .into_iter()
+        .flatten()
+        .copied()
 }

@@ -29,6 +29,7 @@ use keyspace::NodeId;
 use rpc::cluster::{ClusterReply, ClusterRequest, ClusterResponse, NodeInfo};
 use rpc::{
     AskError, BoxFuture, KvError, Network, NetworkError, RaftEnvelope, Request, Response, Service, Transport, codec,
+    prompt_response,
 };
 use tokio::sync::{Notify, watch};
 
@@ -176,28 +177,22 @@ impl RelayingTransport {
         }
     }
 
-    async fn call_peer(&self, peer: &Peer, request: Request) -> Result<Response, NetworkError> {
-        // Subscribed before `via` is read, so that no relay is missed in between.
-        let found_a_way = peer.found_a_way.notified();
-        let answer = async {
-            match peer.via() {
-                Some(via) => {
-                    self.passed_on.inc();
-                    self.pass_on(via, peer.node, request, peer.version.load(Ordering::Relaxed)).await
-                }
-                None => self.call_directly(peer, request).await,
-            }
-        };
-        tokio::select! {
-            biased;
-            answer = answer => answer,
-            () = found_a_way => Err(NetworkError::Unreachable(peer.node)),
-        }
+    async fn call_relayed(&self, peer: &Peer, via: NodeId, request: Request) -> Result<Response, NetworkError> {
+        self.passed_on.inc();
+        let call = self.pass_on(via, peer.node, request, peer.version.load(Ordering::Relaxed));
+        peer.unless_rerouted(Some(via), call).await
     }
 
-    async fn call_directly(&self, peer: &Peer, request: Request) -> Result<Response, NetworkError> {
-        let _call = Call::begin(peer);
-        let answer = self.transport.call(peer.node, request).await;
+    async fn await_direct(
+        &self,
+        peer: Arc<Peer>,
+        mut call: BoxFuture<'_, Result<Response, NetworkError>>,
+    ) -> Result<Response, NetworkError> {
+        let _call = Call::begin(&peer);
+        let answer = match prompt_response(&*self.transport, peer.node, &mut call).await {
+            Some(answer) => answer,
+            None => Box::pin(peer.unless_rerouted(None, call)).await,
+        };
         if answer.is_ok() {
             peer.answers.fetch_add(1, Ordering::Relaxed);
         }
@@ -266,6 +261,23 @@ impl Peer {
         self.via.store(via.map_or(0, |via| via.0), Ordering::Relaxed);
     }
 
+    /// Waits for a call that was sent through `via`. It fails when another relay is found.
+    async fn unless_rerouted(
+        &self,
+        via: Option<NodeId>,
+        call: impl Future<Output = Result<Response, NetworkError>>,
+    ) -> Result<Response, NetworkError> {
+        // Subscribed before the relay is read, so that none is missed in between.
+        let found_a_way = self.found_a_way.notified();
+        let is_rerouted = self.via().is_some_and(|now| Some(now) != via);
+        tokio::select! {
+            biased;
+            answer = call => answer,
+            () = std::future::ready(()), if is_rerouted => Err(NetworkError::Unreachable(self.node)),
+            () = found_a_way => Err(NetworkError::Unreachable(self.node)),
+        }
+    }
+
     /// True if the peer has had a call pending since the last check, and has not responded to any.
     fn is_suspect(&self, seen: &mut BTreeMap<NodeId, Seen>, now: Mono) -> bool {
         let (calls, answers) = (self.calls.load(Ordering::Relaxed), self.answers.load(Ordering::Relaxed));
@@ -297,13 +309,16 @@ impl Drop for Call<'_> {
 
 impl Network for RelayingTransport {
     fn call(&self, to: NodeId, request: Request) -> BoxFuture<'_, Result<Response, NetworkError>> {
-        if to == self.this_node() {
-            return self.transport.call(to, request);
+        let peer = if to == self.this_node() { None } else { self.peer(to) };
+        let Some(peer) = peer else { return self.transport.call(to, request) };
+        match peer.via() {
+            Some(via) => Box::pin(async move { self.call_relayed(&peer, via, request).await }),
+            None => Box::pin(self.await_direct(peer, self.transport.call(to, request))),
         }
-        match self.peer(to) {
-            Some(peer) => Box::pin(async move { self.call_peer(&peer, request).await }),
-            None => self.transport.call(to, request),
-        }
+    }
+
+    fn reminds_callers(&self, to: NodeId) -> bool {
+        self.transport.reminds_callers(to)
     }
 
     fn is_connected(&self, to: NodeId) -> bool {

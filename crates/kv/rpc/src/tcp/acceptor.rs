@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use keyspace::NodeId;
 
+use super::calls::Connection;
 use super::greeting::{Handshake, Rejection};
 use super::inbox::{End, Inbox};
-use super::outbox::Outbox;
 use super::proto::{Greeting, Purpose};
 use super::{Claim, Shared, requests};
-use crate::{Service, batch};
+use crate::Service;
+use crate::batch::{self, Message};
 
 /// The time within which a connecting peer must send its greeting.
 pub const ADMISSION_TIMEOUT: Duration = Duration::from_secs(10);
@@ -21,12 +22,6 @@ pub struct Admitted {
     pub greeting: Greeting,
     pub peer: Handshake,
     pub service: Arc<dyn Service>,
-}
-
-/// The way back on the connection on which a peer sends its appends.
-pub struct ReturnPath {
-    pub outbox: Arc<Outbox>,
-    pub version: u8,
 }
 
 pub(super) fn admit(shared: &Shared, greeting: &Greeting, purpose: Purpose) -> Result<Admitted, Rejection> {
@@ -45,43 +40,51 @@ pub(super) fn admit(shared: &Shared, greeting: &Greeting, purpose: Purpose) -> R
     Ok(Admitted { greeting: identity.greet_peer(peer.peer, &*service), peer, service })
 }
 
-/// Starts the task that reads a plain stream.
-pub(super) fn serve(shared: &Arc<Shared>, admitted: Admitted, purpose: Purpose, inbox: Inbox) {
+/// Starts the task that reads a plain stream. This node sends its own messages of the same purpose on a return path.
+pub(super) fn serve(
+    shared: &Arc<Shared>,
+    admitted: Admitted,
+    purpose: Purpose,
+    is_return_path: bool,
+    mut inbox: Inbox,
+) {
     let (node, Admitted { peer, service, .. }) = (shared.clone(), admitted);
+    let read = async move {
+        let connection = Connection::new(peer.peer, inbox.outbox().clone(), peer.version, &node.reminders);
+        let mut messages = Vec::new();
+        // An attempt that the peer has abandoned may be accepted after its successor, but it delivers no message.
+        inbox.receive(&mut messages).await?;
+        let _offer = is_return_path.then(|| Offer::new(&node, purpose, connection.clone()));
+        match purpose {
+            Purpose::Requests => requests::serve(&node.env, &service, peer, connection, inbox, messages).await,
+            Purpose::Raft | Purpose::Appends => deliver_raft(&*service, peer.peer, inbox, messages).await,
+        }
+    };
     shared.env.spawn("rpc reader", async move {
-        let served = match purpose {
-            Purpose::Requests => requests::serve(&node.env, &service, peer, inbox).await,
-            Purpose::Raft | Purpose::Appends => deliver_raft(&node, &*service, peer, purpose, inbox).await,
-        };
-        if let Err(End::Malformed(error)) = served {
+        if let Err(End::Malformed(error)) = read.await {
             tracing::warn!(peer = %peer.peer, %error, "received a malformed batch");
         }
     });
 }
 
-/// While this waits for the service, the connection is not read, which slows the sender down.
+/// Delivers `messages` and all later ones. While this waits for the service, the connection is not read, which slows the sender
+/// down.
 async fn deliver_raft(
-    shared: &Shared,
     service: &dyn Service,
-    peer: Handshake,
-    purpose: Purpose,
+    peer: NodeId,
     mut inbox: Inbox,
+    mut messages: Vec<Message>,
 ) -> Result<(), End> {
-    let (outbox, mut messages) = (inbox.outbox().clone(), Vec::new());
-    inbox.receive(&mut messages).await?;
-    // An attempt that the peer has abandoned may be accepted after its successor, but it delivers no message.
-    let path = ReturnPath { outbox: outbox.clone(), version: peer.version };
-    let _offer = (purpose == Purpose::Appends).then(|| Offer::new(shared, peer.peer, path));
     loop {
         let envelopes = batch::take_envelopes(&mut messages)?;
         if let Some(capacity) = service.raft_capacity(&envelopes) {
             tokio::select! {
                 biased;
                 () = capacity => {}
-                () = outbox.clone().closed() => return Err(End::Closed),
+                () = inbox.outbox().clone().closed() => return Err(End::Closed),
             }
         }
-        service.raft(peer.peer, envelopes);
+        service.raft(peer, envelopes);
         inbox.receive(&mut messages).await?;
     }
 }
@@ -89,23 +92,22 @@ async fn deliver_raft(
 /// Offers a return path until it is dropped, or a later connection of the peer replaces it.
 struct Offer<'a> {
     shared: &'a Shared,
-    peer: NodeId,
-    outbox: Arc<Outbox>,
+    purpose: Purpose,
+    connection: Arc<Connection>,
 }
 
 impl Offer<'_> {
-    fn new(shared: &Shared, peer: NodeId, path: ReturnPath) -> Offer<'_> {
-        let outbox = path.outbox.clone();
-        shared.return_paths.write().insert(peer, path);
-        Offer { shared, peer, outbox }
+    fn new(shared: &Shared, purpose: Purpose, connection: Arc<Connection>) -> Offer<'_> {
+        shared.return_paths.write().insert((connection.peer, purpose), connection.clone());
+        Offer { shared, purpose, connection }
     }
 }
 
 impl Drop for Offer<'_> {
     fn drop(&mut self) {
-        let mut paths = self.shared.return_paths.write();
-        if paths.get(&self.peer).is_some_and(|path| Arc::ptr_eq(&path.outbox, &self.outbox)) {
-            paths.remove(&self.peer);
+        let (mut paths, key) = (self.shared.return_paths.write(), (self.connection.peer, self.purpose));
+        if paths.get(&key).is_some_and(|path| Arc::ptr_eq(path, &self.connection)) {
+            paths.remove(&key);
         }
     }
 }

@@ -132,7 +132,10 @@ pub(super) async fn ask(shared: &Shared, address: String, request: Request) -> R
     let outcome = outcome.expect("this build speaks a version");
     // A refusal has no greeting that would tell the node's release.
     if outcome.as_ref().is_err_and(is_refusal)
-        && matches!(plain::open(shared, &target, greeting, Purpose::Requests).await, Err(Rejection::OtherProtocol))
+        && matches!(
+            plain::open(shared, &target, greeting, Purpose::Requests, false).await,
+            Err(Rejection::OtherProtocol)
+        )
     {
         return Err(older_node());
     }

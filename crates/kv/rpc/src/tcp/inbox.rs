@@ -11,7 +11,6 @@ use tokio::io::AsyncReadExt;
 
 use super::outbox::Outbox;
 use super::socket::ReadHalf;
-use crate::BoxFuture;
 use crate::batch::{self, Kind, Message};
 use crate::codec::DecodeError;
 
@@ -36,12 +35,11 @@ impl From<DecodeError> for End {
 pub struct Inbox {
     reader: Reader,
     outbox: Arc<Outbox>,
-    closed: BoxFuture<'static, ()>,
 }
 
 impl Inbox {
     pub fn new(socket: ReadHalf, silence: Arc<Silence>, outbox: Arc<Outbox>) -> Inbox {
-        Inbox { reader: Reader::new(socket, silence), closed: Box::pin(outbox.clone().closed()), outbox }
+        Inbox { reader: Reader::new(socket, silence), outbox }
     }
 
     /// The other direction of the connection.
@@ -52,7 +50,7 @@ impl Inbox {
     /// Appends the next messages that have arrived together to the empty `messages`. It must not be called again after an error.
     pub fn poll_receive(&mut self, cx: &mut Context<'_>, messages: &mut Vec<Message>) -> Poll<Result<(), End>> {
         debug_assert!(messages.is_empty(), "the previous messages have been handled");
-        if self.closed.as_mut().poll(cx).is_ready() {
+        if self.outbox.poll_closed(cx).is_ready() {
             return Poll::Ready(Err(End::Closed));
         }
         self.reader.poll_receive(cx, messages)

@@ -11,27 +11,26 @@
 //! Raft messages are queued while the link connects. They are dropped while it backs off and when the peer does not keep up;
 //! the service is told when that begins and ends ([`LinkHealth`]).
 
-use std::collections::BTreeMap;
 use std::panic::AssertUnwindSafe;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use bytes::Bytes;
 use env::Backoff;
 use env::sync::Mutex;
 use futures::FutureExt;
 use keyspace::NodeId;
-use tokio::sync::{Notify, oneshot, watch};
+use tokio::sync::{Notify, watch};
 
-use super::greeting::Rejection;
+use super::calls::Connection;
+use super::greeting::{Handshake, Rejection};
 use super::inbox::{End, Inbox};
-use super::outbox::{Flush, NotSent, OUTBOX_BYTES_MAX, Outbox};
+use super::outbox::{Flush, NotSent, OUTBOX_BYTES_MAX};
 use super::proto::{Greeting, Purpose};
-use super::{Class, Shared, plain};
-use crate::batch::{self, Kind, Message};
+use super::{Class, Shared, plain, requests};
+use crate::batch::{self, Kind};
 use crate::error::UPGRADE_ADVICE;
-use crate::{Lane, LinkHealth, NetworkError, RaftEnvelope, Request, Response, codec};
+use crate::{BoxFuture, Lane, LinkHealth, NetworkError, RaftEnvelope, Request, Response};
 
 const BACKOFF_MIN: Duration = Duration::from_millis(20);
 const BACKOFF_MAX: Duration = Duration::from_secs(1);
@@ -51,8 +50,10 @@ pub struct Link {
     peer_is_up: Notify,
     /// The service was last told [`LinkHealth::Lossy`].
     is_lossy: AtomicBool,
-    /// Calls with a deferrable response do not count, because they wait without being a load.
-    pending_calls: AtomicUsize,
+    /// Raft resends an oversized message with every heartbeat; it is logged once.
+    has_logged_too_large: AtomicBool,
+    /// The calls that wait for the connection, or for free space in its outbox.
+    unsent_calls: AtomicUsize,
 }
 
 /// Raft messages that wait for the connection.
@@ -70,21 +71,6 @@ enum State {
     BackingOff(NetworkError),
 }
 
-struct Connection {
-    outbox: Arc<Outbox>,
-    version: u8,
-    ids: AtomicU64,
-    /// Raft resends an oversized message with every heartbeat; it is logged once.
-    has_logged_too_large: AtomicBool,
-    /// The callers that wait for responses, by request id. `None` once the connection has ended.
-    waiting: Mutex<Option<BTreeMap<u64, oneshot::Sender<Reply>>>>,
-}
-
-enum Reply {
-    Response(Bytes),
-    Refusal(Bytes),
-}
-
 impl Link {
     pub fn new(shared: &Arc<Shared>, peer: NodeId, class: Class) -> Link {
         let (shared, state) = (Arc::downgrade(shared), watch::Sender::new(State::Idle));
@@ -99,12 +85,21 @@ impl Link {
             queued: Mutex::default(),
             peer_is_up: Notify::new(),
             is_lossy: AtomicBool::new(false),
-            pending_calls: AtomicUsize::new(0),
+            has_logged_too_large: AtomicBool::new(false),
+            unsent_calls: AtomicUsize::new(0),
         }
     }
 
     pub fn pending_calls(&self) -> usize {
-        self.pending_calls.load(Ordering::Relaxed)
+        self.unsent_calls.load(Ordering::Relaxed) + self.established().map_or(0, |connection| connection.load())
+    }
+
+    /// The connection, if the link is up.
+    pub fn established(&self) -> Option<Arc<Connection>> {
+        match &*self.state.borrow() {
+            State::Up(connection) => Some(connection.clone()),
+            State::Idle | State::Connecting | State::BackingOff(_) => None,
+        }
     }
 
     pub fn is_up(&self) -> bool {
@@ -115,27 +110,19 @@ impl Link {
         matches!(*self.state.borrow(), State::BackingOff(_))
     }
 
-    pub async fn call(self: &Arc<Self>, request: Request) -> Result<Response, NetworkError> {
-        let unreachable = NetworkError::Unreachable(self.peer);
-        let (is_deferrable, has_deferrable_response) = match &request {
-            Request::Range(request) => (request.body.is_deferrable(), request.body.has_deferrable_response()),
-            Request::Cluster(_) => (false, false),
-        };
-        let _pending = (!has_deferrable_response).then(|| PendingCall::new(&self.pending_calls));
-        let connection = self.connection().await?;
-        let (id, reply) = connection.begin().ok_or(unreachable.clone())?;
-        let _forget = Forget { connection: &connection, id };
-        let flush = if is_deferrable { Flush::Deferred } else { Flush::among(self.pending_calls()) };
-        match connection.outbox.push_when_room(Kind::Request, id, &request, connection.version, flush).await {
-            Ok(()) => {}
-            Err(NotSent::TooLarge { bytes }) => return Err(NetworkError::TooLarge { bytes }),
-            Err(NotSent::Closed | NotSent::Full) => return Err(unreachable),
-        }
-        match reply.await {
-            Ok(Reply::Response(body)) => codec::decode(body).map_err(|error| self.refused(error.to_string())),
-            Ok(Reply::Refusal(why)) => Err(self.refused(String::from_utf8_lossy(&why).into_owned())),
-            Err(_) => Err(unreachable),
-        }
+    /// A call that may have to wait before it is sent. It wakes its caller at once, who then sets a timer.
+    pub fn call(self: Arc<Self>, request: Request) -> BoxFuture<'static, Result<Response, NetworkError>> {
+        let unsent = UnsentCall::new(self);
+        Box::pin(async move {
+            tokio::task::yield_now().await;
+            let call = match unsent.0.connection().await?.send_when_room(&request).await {
+                Ok(call) => call,
+                Err(NotSent::TooLarge { bytes }) => return Err(NetworkError::TooLarge { bytes }),
+                Err(NotSent::Closed | NotSent::Full) => return Err(NetworkError::Unreachable(unsent.0.peer)),
+            };
+            drop(unsent);
+            call.await
+        })
     }
 
     /// Sends the message, or queues it until the link has connected. Never waits.
@@ -168,7 +155,7 @@ impl Link {
             Ok(()) => self.report(LinkHealth::Restored),
             Err(NotSent::Closed | NotSent::Full) => self.report(LinkHealth::Lossy),
             Err(NotSent::TooLarge { bytes }) => {
-                if !connection.has_logged_too_large.swap(true, Ordering::Relaxed) {
+                if !self.has_logged_too_large.swap(true, Ordering::Relaxed) {
                     let (peer, range) = (self.peer, envelope.range);
                     tracing::error!(%peer, %range, bytes, "a raft message is too large to send: the range cannot replicate");
                 }
@@ -211,9 +198,6 @@ impl Link {
     }
 
     async fn connection(self: &Arc<Self>) -> Result<Arc<Connection>, NetworkError> {
-        if let State::Up(connection) = &*self.state.borrow() {
-            return Ok(connection.clone());
-        }
         let mut states = self.state.subscribe();
         loop {
             match self.start() {
@@ -232,10 +216,10 @@ impl Link {
         let connected = self.connect().await;
         let was_up = connected.is_ok();
         let error = match connected {
-            Ok((connection, inbox)) => {
+            Ok((connection, handshake, inbox)) => {
                 env::cork::with_cork(|| self.come_up(&connection));
                 // A panic of the service must not leave the link up without a reader.
-                let _ended = AssertUnwindSafe(self.serve(&connection, inbox)).catch_unwind().await;
+                let _ended = AssertUnwindSafe(self.serve(&connection, handshake, inbox)).catch_unwind().await;
                 connection.end();
                 self.backoff.lock().reset();
                 NetworkError::Unreachable(self.peer)
@@ -272,7 +256,7 @@ impl Link {
         self.report(LinkHealth::Lossy);
     }
 
-    async fn connect(&self) -> Result<(Arc<Connection>, Inbox), NetworkError> {
+    async fn connect(&self) -> Result<(Arc<Connection>, Handshake, Inbox), NetworkError> {
         let unreachable = NetworkError::Unreachable(self.peer);
         let shared = self.shared.upgrade().ok_or(unreachable.clone())?;
         let identity = shared.identity();
@@ -286,7 +270,8 @@ impl Link {
             Class::Log => Purpose::Appends,
         };
         let target = shared.resolver.resolve_or_recall(&address).await.map_err(|_| unreachable.clone())?;
-        let opened = plain::open(&shared, &target, greeting, purpose).await;
+        let serves_requests = self.class == Class::Requests(0) && identity.node < self.peer;
+        let opened = plain::open(&shared, &target, greeting, purpose, serves_requests).await;
         let (greeting, inbox) = opened.map_err(|rejection| match rejection {
             Rejection::Unavailable => unreachable,
             Rejection::Timeout => NetworkError::Timeout(self.peer),
@@ -297,14 +282,7 @@ impl Link {
         if known.peer != self.peer {
             return Err(self.refused(format!("{} answers at {address}", known.peer)));
         }
-        let connection = Connection {
-            outbox: inbox.outbox().clone(),
-            version: known.version,
-            ids: AtomicU64::new(1),
-            has_logged_too_large: AtomicBool::new(false),
-            waiting: Mutex::new(Some(BTreeMap::new())),
-        };
-        Ok((Arc::new(connection), inbox))
+        Ok((Connection::new(self.peer, inbox.outbox().clone(), known.version, &shared.reminders), known, inbox))
     }
 
     /// Logs why a handshake has failed, unless the last one failed in the same way.
@@ -315,77 +293,42 @@ impl Link {
         self.refused(why.to_owned())
     }
 
-    /// Dispatches responses or acknowledgements until the connection ends.
-    async fn serve(&self, connection: &Connection, mut inbox: Inbox) -> Result<(), End> {
+    /// Has the incoming messages handled until the connection ends.
+    async fn serve(&self, connection: &Arc<Connection>, handshake: Handshake, mut inbox: Inbox) -> Result<(), End> {
+        let (env, service) = self
+            .shared
+            .upgrade()
+            .and_then(|shared| Some((shared.env.clone(), shared.service()?)))
+            .ok_or(End::Closed)?;
         let mut messages = Vec::new();
-        loop {
-            inbox.receive(&mut messages).await?;
-            if matches!(self.class, Class::Control | Class::Log) {
-                let service = self.shared.upgrade().and_then(|shared| shared.service()).ok_or(End::Closed)?;
+        if matches!(self.class, Class::Control | Class::Log) {
+            loop {
+                inbox.receive(&mut messages).await?;
                 service.raft(self.peer, batch::take_envelopes(&mut messages)?);
-            } else {
-                env::cork::with_cork(|| messages.drain(..).try_for_each(|message| connection.dispatch(message)))?;
             }
         }
-    }
-}
-
-impl Connection {
-    fn begin(&self) -> Option<(u64, oneshot::Receiver<Reply>)> {
-        let id = self.ids.fetch_add(1, Ordering::Relaxed);
-        let (send, receive) = oneshot::channel();
-        self.waiting.lock().as_mut()?.insert(id, send);
-        Some((id, receive))
-    }
-
-    fn dispatch(&self, message: Message) -> Result<(), codec::DecodeError> {
-        let reply = match message.kind {
-            Kind::Response => Reply::Response(message.body),
-            Kind::Refusal => Reply::Refusal(message.body),
-            Kind::Request | Kind::Raft | Kind::Ping => {
-                return Err(codec::DecodeError::Invalid("a response was expected"));
-            }
-        };
-        let caller = self.waiting.lock().as_mut().and_then(|waiting| waiting.remove(&message.id));
-        if let Some(caller) = caller {
-            let _caller_was_cancelled = caller.send(reply);
-        }
+        // The reader has its own task, because the peer's requests may outlast the connection.
+        let (reader_env, reader_connection) = (env.clone(), connection.clone());
+        env.spawn("rpc reader", async move {
+            let _ended = requests::serve(&reader_env, &service, handshake, reader_connection, inbox, messages).await;
+        });
+        connection.outbox.clone().closed().await;
         Ok(())
     }
+}
 
-    /// Fails all waiting callers.
-    fn end(&self) {
-        self.outbox.close();
-        drop(self.waiting.lock().take());
+/// Counts a call until it is sent.
+struct UnsentCall(Arc<Link>);
+
+impl UnsentCall {
+    fn new(link: Arc<Link>) -> UnsentCall {
+        link.unsent_calls.fetch_add(1, Ordering::Relaxed);
+        UnsentCall(link)
     }
 }
 
-/// Unregisters a caller that is cancelled.
-struct Forget<'a> {
-    connection: &'a Connection,
-    id: u64,
-}
-
-impl Drop for Forget<'_> {
+impl Drop for UnsentCall {
     fn drop(&mut self) {
-        if let Some(waiting) = self.connection.waiting.lock().as_mut() {
-            waiting.remove(&self.id);
-        }
-    }
-}
-
-/// Counts a call for as long as it lasts.
-struct PendingCall<'a>(&'a AtomicUsize);
-
-impl PendingCall<'_> {
-    fn new(calls: &AtomicUsize) -> PendingCall<'_> {
-        calls.fetch_add(1, Ordering::Relaxed);
-        PendingCall(calls)
-    }
-}
-
-impl Drop for PendingCall<'_> {
-    fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::Relaxed);
+        self.0.unsent_calls.fetch_sub(1, Ordering::Relaxed);
     }
 }

@@ -7,10 +7,11 @@
 //!   acceptor ◄══ the same the other way round                     ══  Link(1, …)
 //! ```
 //!
-//! * [`link`](mod@link) is the client side. It connects on demand, sends requests and dispatches the responses. When the
-//!   connection ends, all waiting callers fail at once. Reconnecting backs off, and calls fail at once during the
+//! * [`link`](mod@link) is the client side. It connects on demand. Reconnecting backs off, and calls fail at once during the
 //!   backoff.
-//! * [`acceptor`] is the server side, and [`requests`] runs the requests that it receives.
+//! * [`acceptor`] is the server side.
+//! * On either side, [`calls`] sends requests, and [`requests`] runs those of the peer. When the connection ends, all waiting callers
+//!   fail at once.
 //! * [`greeting`] is the handshake, in which both sides exchange identities and versions.
 //! * [`resolver`] looks up names.
 //! * A link's connection is a [`plain`] stream, which both sides see as an [`inbox`] and an [`outbox`](mod@outbox).
@@ -20,10 +21,12 @@
 //! Timestamps have one too, because every transaction waits for one. One task at the peer decodes a connection's requests and
 //! evaluates the brief ones, so other requests spread over several connections, but only under load: fewer make larger batches.
 //!
-//! Acknowledgements return on the connection of the appends. TCP's own acknowledgements then travel with the
-//! data in both directions, instead of doubling the packets.
+//! Two kinds of connection are also a *return path*. Acknowledgements return on the connection of the appends, so TCP's own
+//! acknowledgements travel with the data in both directions, instead of doubling the packets. The first connection for requests
+//! of the node with the lower id also carries the other node's requests, which then share their writes with its responses.
 
 mod acceptor;
+mod calls;
 mod claim;
 mod greeting;
 mod grpc;
@@ -56,11 +59,13 @@ use crate::cluster::{ClusterRequest, ClusterResponse, NodeInfo};
 use crate::network::is_open_to_strangers;
 use crate::range::{RangeBody, RangeRequest};
 use crate::{AskError, BoxFuture, Lane, Network, NetworkError, RaftEnvelope, Request, Response, Service, Transport};
-use acceptor::{ADMISSION_TIMEOUT, ReturnPath};
+use acceptor::ADMISSION_TIMEOUT;
+use calls::{Connection, Reminders};
 pub use claim::Claim;
 use greeting::Identity;
 use link::Link;
 use outbox::{Counters, Flush};
+use proto::Purpose;
 use resolver::Resolver;
 use snapshots::SnapshotStreams;
 use socket::{Accepted, Socket};
@@ -86,6 +91,17 @@ enum Class {
     Log,
 }
 
+impl Class {
+    /// The class of the first connection that may carry a request of the running task.
+    fn of(request: &Request) -> Class {
+        match request {
+            Request::Cluster(ClusterRequest::Timestamps { .. }) => Class::Timestamps,
+            _ if TaskPriority::current() == TaskPriority::Low && keeps_priority(request) => Class::LowPriority,
+            _ => Class::Requests(0),
+        }
+    }
+}
+
 /// Cheap to clone; every clone is the same node.
 #[derive(Clone, Debug)]
 pub struct TcpNetwork(Arc<Shared>);
@@ -101,7 +117,8 @@ struct Shared {
     service: ReadMostly<Option<Arc<dyn Service>>>,
     addresses: RwLock<BTreeMap<NodeId, String>>,
     links: RwLock<BTreeMap<(NodeId, Class), Arc<Link>>>,
-    return_paths: RwLock<BTreeMap<NodeId, ReturnPath>>,
+    return_paths: RwLock<BTreeMap<(NodeId, Purpose), Arc<Connection>>>,
+    reminders: Arc<Reminders>,
     snapshots: SnapshotStreams,
     last_claim: tokio::sync::watch::Sender<Option<Claim>>,
     closed: tokio::sync::watch::Sender<bool>,
@@ -134,6 +151,7 @@ impl TcpNetwork {
             addresses: RwLock::default(),
             links: RwLock::default(),
             return_paths: RwLock::default(),
+            reminders: Arc::default(),
             snapshots: SnapshotStreams::default(),
             last_claim: tokio::sync::watch::Sender::new(None),
             closed: tokio::sync::watch::Sender::new(false),
@@ -189,7 +207,8 @@ impl Shared {
 
     fn send_on_return_path(&self, to: NodeId, envelope: &RaftEnvelope) -> bool {
         let paths = self.return_paths.read();
-        paths.get(&to).is_some_and(|path| path.outbox.push(Kind::Raft, 0, envelope, path.version, Flush::Now).is_ok())
+        let path = paths.get(&(to, Purpose::Appends));
+        path.is_some_and(|path| path.outbox.push(Kind::Raft, 0, envelope, path.version, Flush::Now).is_ok())
     }
 
     fn identity(&self) -> Identity {
@@ -218,14 +237,35 @@ impl Shared {
         links.entry((to, class)).or_insert_with(|| Arc::new(Link::new(self, to, class))).clone()
     }
 
+    fn call_peer(self: &Arc<Self>, to: NodeId, request: Request) -> BoxFuture<'static, Result<Response, NetworkError>> {
+        let class = Class::of(&request);
+        let first = self.first_connection(to, class).filter(|first| first.load() < PENDING_CALLS_MAX);
+        let connection = first.or_else(|| self.link_for(to, class).established());
+        match connection.and_then(|connection| connection.send(&request).ok()) {
+            Some(call) => {
+                self.reminders.start(&self.env);
+                Box::pin(call)
+            }
+            None => self.link_for(to, class).call(request),
+        }
+    }
+
+    /// The established connection that the calls of a class prefer.
+    fn first_connection(&self, to: NodeId, class: Class) -> Option<Arc<Connection>> {
+        let may_return = class == Class::Requests(0) && to < self.node();
+        let return_path = may_return.then(|| self.return_paths.read().get(&(to, Purpose::Requests)).cloned());
+        // A return path that has ended is offered until the requests that came on it are done.
+        return_path
+            .flatten()
+            .filter(|path| !path.outbox.is_closed())
+            .or_else(|| self.links.read().get(&(to, class))?.established())
+    }
+
     /// The first link that is not busy, or else the least busy one. If that is backing off, a link that is up takes its place. An
     /// idle one does not, because the caller would then wait for a dead peer.
-    fn link_for(self: &Arc<Self>, to: NodeId, request: &Request) -> Arc<Link> {
-        if matches!(request, Request::Cluster(ClusterRequest::Timestamps { .. })) {
-            return self.link(to, Class::Timestamps);
-        }
-        if TaskPriority::current() == TaskPriority::Low && keeps_priority(request) {
-            return self.link(to, Class::LowPriority);
+    fn link_for(self: &Arc<Self>, to: NodeId, class: Class) -> Arc<Link> {
+        if !matches!(class, Class::Requests(_)) {
+            return self.link(to, class);
         }
         let links = || (0..REQUEST_LINKS).map(|number| self.link(to, Class::Requests(number)));
         let free = links().find(|link| link.pending_calls() < PENDING_CALLS_MAX);
@@ -269,11 +309,15 @@ impl Network for TcpNetwork {
                 None => Box::pin(future::ready(Err(NetworkError::Unreachable(to)))),
             };
         }
-        Box::pin(async move { self.0.link_for(to, &request).call(request).await })
+        self.0.call_peer(to, request)
+    }
+
+    fn reminds_callers(&self, to: NodeId) -> bool {
+        to != self.0.node()
     }
 
     fn is_connected(&self, to: NodeId) -> bool {
-        self.0.link(to, Class::Requests(0)).is_up()
+        self.0.first_connection(to, Class::Requests(0)).is_some()
     }
 
     fn send_raft(&self, to: NodeId, envelopes: Vec<RaftEnvelope>) {

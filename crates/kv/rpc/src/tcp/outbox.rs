@@ -10,11 +10,13 @@ use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
 use env::sync::{Mutex, MutexGuard};
 use env::{Counter, Env, Mono, TaskPriority};
+use futures::task::AtomicWaker;
 use tokio::sync::Notify;
 
 use super::socket::Writer;
@@ -40,19 +42,10 @@ const TIMER_RESOLUTION: Duration = Duration::from_millis(1);
 /// When a message leaves. Messages keep their order, so each one takes all earlier ones with it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Flush {
-    /// At once, or when the thread's [cork](env::cork) is removed.
+    /// When this thread [flushes](env::cork).
     Now,
-    /// When the other ready tasks of this worker have run. That costs a task switch, and may save many writes.
-    Coalesced,
     /// With the next other message, with a full batch, or after [`knobs::MESSAGE_DEFERRAL`].
     Deferred,
-}
-
-impl Flush {
-    /// The choice for a request or its response, on a connection with this many requests in progress.
-    pub fn among(requests: usize) -> Flush {
-        if requests < knobs::COALESCING_REQUESTS.get() { Flush::Now } else { Flush::Coalesced }
-    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -91,6 +84,9 @@ pub struct Outbox {
     /// Notified when a full outbox has free space again, and when it is closed.
     changed: Notify,
     starts_timer: Notify,
+    /// The task that reads the connection, which ends when the outbox is closed.
+    reader: AtomicWaker,
+    is_closed: AtomicBool,
 }
 
 #[derive(Default)]
@@ -110,7 +106,6 @@ struct Queue {
     timer: Timer,
     /// A batch has left since the last call of [`Outbox::ping_if_idle`].
     has_sent: bool,
-    is_closed: bool,
 }
 
 /// The timer of deferred messages. It runs for as long as some are queued in each period, so that their senders wake no task.
@@ -132,7 +127,8 @@ impl Queue {
 impl Outbox {
     pub fn new(env: Env, counters: Counters, writer: Writer) -> Arc<Outbox> {
         let queue = Mutex::new(Queue { writer: Some(writer), ..Queue::default() });
-        Arc::new(Outbox { env, counters, queue, changed: Notify::new(), starts_timer: Notify::new() })
+        let (changed, starts_timer, reader, is_closed) = Default::default();
+        Arc::new(Outbox { env, counters, queue, changed, starts_timer, reader, is_closed })
     }
 
     pub fn push(
@@ -168,32 +164,48 @@ impl Outbox {
         }
     }
 
-    /// Sends a ping if nothing has been sent since the last call, and nothing is queued.
+    /// Sends a ping if nothing has been sent since the last call. If messages are queued, it sends those instead: the thread that
+    /// has postponed their flush may be stalled.
     pub fn ping_if_idle(self: &Arc<Self>) {
         let mut queue = self.queue.lock();
-        let is_idle = !std::mem::take(&mut queue.has_sent) && queue.bytes == 0;
+        let (has_sent, is_empty) = (std::mem::take(&mut queue.has_sent), queue.bytes == 0);
         drop(queue);
-        if is_idle {
-            let _peer_is_gone = self.append(Kind::Ping, 0, Flush::Now, |_| {});
+        match (has_sent, is_empty) {
+            (true, _) => {}
+            (false, true) => {
+                let _peer_is_gone = self.append(Kind::Ping, 0, Flush::Now, |_| {});
+            }
+            (false, false) => self.flush(),
         }
     }
 
     /// Ends the connection. Queued messages may be lost.
     pub fn close(&self) {
         let mut queue = self.queue.lock();
-        queue.is_closed = true;
+        self.is_closed.store(true, Ordering::Release);
         queue.writer = None;
         let task = queue.task.take();
         drop(queue);
         task.into_iter().for_each(Waker::wake);
         self.changed.notify_waiters();
+        self.reader.wake();
+    }
+
+    pub fn is_closed(&self) -> bool {
+        self.is_closed.load(Ordering::Acquire)
+    }
+
+    /// Like [`Outbox::closed`], but cheaper. It serves only the connection's reader.
+    pub fn poll_closed(&self, cx: &Context<'_>) -> Poll<()> {
+        self.reader.register(cx.waker());
+        if self.is_closed() { Poll::Ready(()) } else { Poll::Pending }
     }
 
     /// Ends when the outbox is closed.
     pub async fn closed(self: Arc<Self>) {
         loop {
             let changed = self.changed.notified();
-            if self.queue.lock().is_closed {
+            if self.is_closed() {
                 return;
             }
             changed.await;
@@ -208,7 +220,7 @@ impl Outbox {
         body: impl FnOnce(&mut Vec<u8>),
     ) -> Result<(), NotSent> {
         let mut queue = self.queue.lock();
-        if queue.is_closed {
+        if self.is_closed() {
             return Err(NotSent::Closed);
         }
         if queue.bytes > OUTBOX_BYTES_MAX {
@@ -229,7 +241,7 @@ impl Outbox {
                     self.starts_timer.notify_one();
                 }
             }
-            Flush::Coalesced | Flush::Deferred => {
+            Flush::Deferred => {
                 queue.is_due = true;
                 wake_task(queue);
             }
@@ -280,7 +292,7 @@ impl Outbox {
     fn return_writer(&self, writer: Writer) -> MutexGuard<'_, Queue> {
         let mut queue = self.queue.lock();
         debug_assert!(queue.writer.is_none(), "one thread writes at a time");
-        if !queue.is_closed {
+        if !self.is_closed() {
             queue.writer = Some(writer);
         }
         queue
@@ -305,9 +317,7 @@ impl Outbox {
     /// Writes the batches that their senders have not written, until the socket fails.
     pub async fn write(&self) -> io::Result<()> {
         loop {
-            if poll_fn(|cx| self.poll_unwritten_bytes(cx)).await < DIRECT_BYTES_MAX {
-                tokio::task::yield_now().await;
-            }
+            poll_fn(|cx| self.poll_unwritten(cx)).await;
             let writer = self.take_writer(&mut self.queue.lock());
             if let Some(mut writer) = writer {
                 poll_fn(|cx| writer.poll_write(cx)).await?;
@@ -316,10 +326,10 @@ impl Outbox {
         }
     }
 
-    fn poll_unwritten_bytes(&self, cx: &mut Context<'_>) -> Poll<usize> {
+    fn poll_unwritten(&self, cx: &mut Context<'_>) -> Poll<()> {
         let mut queue = self.queue.lock();
         if queue.needs_writing() {
-            return Poll::Ready(queue.bytes);
+            return Poll::Ready(());
         }
         queue.task = Some(cx.waker().clone());
         Poll::Pending

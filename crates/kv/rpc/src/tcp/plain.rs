@@ -45,6 +45,7 @@ pub(super) async fn open(
     target: &Target,
     greeting: Greeting,
     purpose: Purpose,
+    serves_requests: bool,
 ) -> Result<(Greeting, Inbox), Rejection> {
     let connected = shared.env.timeout(CONNECT_TIMEOUT, socket::connect(&shared.security, target)).await;
     let mut socket = connected.unwrap_or_else(|| Err(io::ErrorKind::TimedOut.into())).map_err(|error| {
@@ -52,8 +53,8 @@ pub(super) async fn open(
         Rejection::Unavailable
     })?;
     let exchange = async {
-        write_preamble(&mut socket, Preamble { content: Some(Content::Greeting(greeting)), purpose: purpose.into() })
-            .await?;
+        let content = Some(Content::Greeting(greeting));
+        write_preamble(&mut socket, Preamble { content, purpose: purpose.into(), serves_requests }).await?;
         read_preamble(&mut socket, MAGIC).await
     };
     let response = shared.env.timeout(GREETING_TIMEOUT, exchange).await.ok_or(Rejection::Timeout)?;
@@ -83,7 +84,8 @@ pub(super) async fn accept(shared: &Arc<Shared>, mut socket: Socket) -> io::Resu
     };
     write_preamble(&mut socket, Preamble { content, ..Preamble::default() }).await?;
     if let Ok(admitted) = admitted {
-        acceptor::serve(shared, admitted, purpose, start(shared, socket));
+        let is_return_path = purpose == Purpose::Appends || preamble.serves_requests;
+        acceptor::serve(shared, admitted, purpose, is_return_path, start(shared, socket));
     }
     Ok(())
 }

@@ -44,7 +44,7 @@ impl Wake for SlotWaker {
         if let Some(task) = woken.task.take() {
             drop(woken);
             // The futures that a corked thread wakes are polled together.
-            env::cork::flush(&task);
+            env::cork::wake_task(&task);
         }
     }
 }

@@ -1,7 +1,6 @@
-//! Serves the requests of one connection.
+//! Reads a connection for requests: runs the peer's requests, and hands its responses to their callers.
 //!
-//! The connection's task runs the brief requests itself, also after they have waited. Each of its turns is [corked](env::cork), so
-//! the responses of a turn leave in one write, and its proposals wake a Raft thread once. Any other request gets a task, so that it
+//! The connection's task runs the brief requests itself, also after they have waited. Any other request gets a task, so that it
 //! does not block the connection.
 
 use std::future::poll_fn;
@@ -12,9 +11,10 @@ use std::task::{Context, Poll};
 use env::{Env, TaskPriority};
 use futures::FutureExt;
 
+use super::calls::Connection;
 use super::greeting::Handshake;
 use super::inbox::{End, Inbox};
-use super::outbox::{Flush, NotSent, Outbox};
+use super::outbox::{Flush, NotSent};
 use super::poll_set::PollSet;
 use crate::batch::{Kind, Message};
 use crate::cluster::ClusterRequest;
@@ -27,12 +27,19 @@ use crate::{BoxFuture, KvError, Request, Response, Service};
 /// See [`is_brief`].
 const BRIEF_KEYS_MAX: usize = 32;
 
-/// Serves requests until the connection ends. A panic of a brief request ends it too. The requests that have begun run to their
-/// end in either case.
-pub async fn serve(env: &Env, service: &Arc<dyn Service>, peer: Handshake, inbox: Inbox) -> Result<(), End> {
-    let responder = Arc::new(Responder { outbox: inbox.outbox().clone(), version: peer.version });
-    let mut server = Server { env, service, peer, responder, brief: PollSet::new() };
-    let end = AssertUnwindSafe(server.run(inbox)).catch_unwind().await;
+/// Handles `messages` and all later ones until the connection ends. A panic of a brief request ends it too. The requests that have
+/// begun run to their end in either case.
+pub async fn serve(
+    env: &Env,
+    service: &Arc<dyn Service>,
+    peer: Handshake,
+    connection: Arc<Connection>,
+    inbox: Inbox,
+    messages: Vec<Message>,
+) -> Result<(), End> {
+    let mut server = Server { env, service, peer, connection, brief: PollSet::new() };
+    let end = AssertUnwindSafe(server.run(inbox, messages)).catch_unwind().await;
+    server.connection.end();
     finish(server.brief.into_futures()).await;
     end.unwrap_or(Err(End::Closed))
 }
@@ -47,8 +54,7 @@ struct Server<'a> {
     env: &'a Env,
     service: &'a Arc<dyn Service>,
     peer: Handshake,
-    /// Each request that has a task holds another reference.
-    responder: Arc<Responder>,
+    connection: Arc<Connection>,
     brief: PollSet<'a, Ticket, Response>,
 }
 
@@ -56,25 +62,19 @@ struct Server<'a> {
 #[derive(Clone, Copy)]
 struct Ticket {
     id: u64,
-    is_deferrable: bool,
-}
-
-impl Ticket {
-    fn flush(self, ordinary: Flush) -> Flush {
-        if self.is_deferrable { Flush::Deferred } else { ordinary }
-    }
+    flush: Flush,
 }
 
 impl Server<'_> {
-    async fn run(&mut self, mut inbox: Inbox) -> Result<(), End> {
-        let mut messages = Vec::new();
+    async fn run(&mut self, mut inbox: Inbox, mut messages: Vec<Message>) -> Result<(), End> {
+        messages.drain(..).try_for_each(|message| self.take(message))?;
         loop {
             poll_fn(|cx| self.poll_turn(cx, &mut inbox, &mut messages)).await?;
             tokio::task::coop::consume_budget().await;
         }
     }
 
-    /// Continues the requests that were woken, and starts those that have arrived. Ready if there may be more to do.
+    /// Continues the requests that were woken, and takes the messages that have arrived. Ready if there may be more to do.
     fn poll_turn(
         &mut self,
         cx: &mut Context<'_>,
@@ -82,72 +82,65 @@ impl Server<'_> {
         messages: &mut Vec<Message>,
     ) -> Poll<Result<(), End>> {
         let received = inbox.poll_receive(cx, messages)?;
-        env::cork::with_cork(|| {
-            self.brief.poll_woken(|ticket, response| self.responder.respond(self.env, ticket, response));
-            messages.drain(..).try_for_each(|message| self.start(message))
-        })?;
+        self.brief.poll_woken(|ticket, response| respond(self.env, &self.connection, ticket, response));
+        messages.drain(..).try_for_each(|message| self.take(message))?;
         if received.is_ready() { Poll::Ready(Ok(())) } else { self.brief.poll_wake_up(cx).map(Ok) }
     }
 
-    fn start(&mut self, Message { kind, id, body }: Message) -> Result<(), DecodeError> {
-        if kind != Kind::Request {
-            return Err(DecodeError::Invalid("a request was expected"));
+    fn take(&mut self, message: Message) -> Result<(), DecodeError> {
+        match message.kind {
+            Kind::Request => self.start(message),
+            Kind::Response | Kind::Refusal => self.connection.deliver(message),
+            Kind::Raft | Kind::Ping => return Err(DecodeError::Invalid("a request or a response was expected")),
         }
+        Ok(())
+    }
+
+    fn start(&mut self, Message { id, body, .. }: Message) {
         let request = match codec::decode_request(body) {
             Ok(request) => request,
             Err(error) => {
-                let _peer_is_gone = self.responder.outbox.push_refusal(id, &error.to_string());
-                return Ok(());
+                let _peer_is_gone = self.connection.outbox.push_refusal(id, &error.to_string());
+                return;
             }
         };
         let is_deferrable = matches!(&request, Request::Range(request) if request.body.has_deferrable_response());
-        let (ticket, peer, service) = (Ticket { id, is_deferrable }, self.peer, self.service);
+        let ticket = Ticket { id, flush: if is_deferrable { Flush::Deferred } else { Flush::Now } };
+        let (peer, service) = (self.peer, self.service);
         if peer.priority == TaskPriority::Normal && is_brief(&request) {
             if let Some((ticket, response)) = self.brief.start(ticket, service.call(peer.peer, request)) {
-                self.responder.respond(self.env, ticket, response);
+                respond(self.env, &self.connection, ticket, response);
             }
-            return Ok(());
+            return;
         }
-        let (service, responder) = (service.clone(), self.responder.clone());
+        let (service, connection) = (service.clone(), self.connection.clone());
         self.env.spawn_at(peer.priority, "rpc request", async move {
-            let response = service.call(peer.peer, request).await;
-            let flush = Flush::among(Arc::strong_count(&responder) - 1);
-            responder.respond_when_room(ticket.id, &response, ticket.flush(flush)).await;
+            respond_when_room(&connection, ticket, &service.call(peer.peer, request).await).await;
         });
-        Ok(())
     }
 }
 
-struct Responder {
-    outbox: Arc<Outbox>,
-    version: u8,
+/// Never waits.
+fn respond(env: &Env, connection: &Arc<Connection>, ticket: Ticket, response: Response) {
+    let pushed = connection.outbox.push(Kind::Response, ticket.id, &response, connection.version, ticket.flush);
+    if let Err(NotSent::Full | NotSent::TooLarge { .. }) = pushed {
+        let connection = connection.clone();
+        env.spawn("rpc response", async move { respond_when_room(&connection, ticket, &response).await });
+    }
 }
 
-impl Responder {
-    /// Never waits.
-    fn respond(self: &Arc<Self>, env: &Env, ticket: Ticket, response: Response) {
-        let (id, flush) = (ticket.id, ticket.flush(Flush::Now));
-        let pushed = self.outbox.push(Kind::Response, id, &response, self.version, flush);
-        if let Err(NotSent::Full | NotSent::TooLarge { .. }) = pushed {
-            let responder = self.clone();
-            env.spawn("rpc response", async move { responder.respond_when_room(id, &response, flush).await });
-        }
-    }
-
-    async fn respond_when_room(&self, id: u64, response: &Response, flush: Flush) {
-        let Responder { outbox, version } = self;
-        if let Err(NotSent::TooLarge { bytes }) =
-            outbox.push_when_room(Kind::Response, id, response, *version, flush).await
-        {
-            let _peer_is_gone = match response {
-                // A refusal would make the caller retry, and get the same response.
-                Response::Range(_) => {
-                    let error = Response::Range(Err(KvError::TooLarge { bytes }));
-                    outbox.push_when_room(Kind::Response, id, &error, *version, flush).await
-                }
-                Response::Cluster(_) => outbox.push_refusal(id, &format!("the response of {bytes} bytes is too large")),
-            };
-        }
+async fn respond_when_room(connection: &Connection, Ticket { id, flush }: Ticket, response: &Response) {
+    let Connection { outbox, version, .. } = connection;
+    if let Err(NotSent::TooLarge { bytes }) = outbox.push_when_room(Kind::Response, id, response, *version, flush).await
+    {
+        let _peer_is_gone = match response {
+            // A refusal would make the caller retry, and get the same response.
+            Response::Range(_) => {
+                let error = Response::Range(Err(KvError::TooLarge { bytes }));
+                outbox.push_when_room(Kind::Response, id, &error, *version, flush).await
+            }
+            Response::Cluster(_) => outbox.push_refusal(id, &format!("the response of {bytes} bytes is too large")),
+        };
     }
 }
 

@@ -60,8 +60,10 @@ with_each_protocol! {
     another_cluster_and_another_node_are_refused_by_name,
     a_process_without_a_cluster_may_only_send_discovery_requests,
     garbage_on_the_port_is_harmless,
-    corked_requests_and_their_responses_take_one_write_each_and_no_task,
-    a_busy_connection_coalesces_its_requests,
+    requests_of_both_directions_share_a_connection,
+    a_dead_peer_is_not_connected_while_its_requests_last,
+    a_caller_is_reminded_of_a_call_that_lasts,
+    the_response_to_a_cancelled_call_reaches_no_later_one,
     requests_that_have_begun_outlive_their_connection,
     a_deferrable_request_and_its_response_ride_with_the_next_ones,
     a_deferrable_request_needs_no_later_message,
@@ -83,6 +85,7 @@ struct TestHost {
     os: Os,
     timers: Timers,
     spawned: AtomicUsize,
+    sleeps: AtomicUsize,
 }
 
 impl Host for TestHost {
@@ -99,6 +102,7 @@ impl Host for TestHost {
     }
 
     fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {
+        self.sleeps.fetch_add(1, Ordering::Relaxed);
         match (self.timers)(duration) {
             Some(duration) => self.os.sleep(duration),
             None => Box::pin(future::pending()),
@@ -138,6 +142,10 @@ impl Process {
 
     fn spawned(&self) -> usize {
         self.host.spawned.load(Ordering::Relaxed)
+    }
+
+    fn sleeps(&self) -> usize {
+        self.host.sleeps.load(Ordering::Relaxed)
     }
 
     /// Returns the address, which is free again.
@@ -180,7 +188,7 @@ impl Lab {
     async fn start_at(&self, cluster: u64, node: u64, address: SocketAddr) -> Process {
         let listener = TcpListener::bind(address).await.unwrap();
         let address = listener.local_addr().unwrap();
-        let host = Arc::new(TestHost { os: Os::new(), timers: self.timers, spawned: AtomicUsize::new(0) });
+        let host = Arc::new(TestHost { os: Os::new(), timers: self.timers, spawned: 0.into(), sleeps: 0.into() });
         let env = Env::new(host.clone(), Knobs::default());
         let (network, echo) = (TcpNetwork::new(env, self.security.clone()), Arc::new(Echo::default()));
         network.serve(echo.clone());
@@ -429,22 +437,80 @@ impl Gate {
     }
 }
 
-async fn corked_requests_and_their_responses_take_one_write_each_and_no_task(lab: Lab) {
-    let ((one, two), gate) = (lab.with(STOPPED_TIMERS).acquainted_pair().await, Arc::new(Gate::default()));
-    two.network.serve(gate.clone());
-    tokio::join!(Echo::ask(&one.network, NodeId(2), 1), gate.open_for(1)).0.unwrap();
-    let spawned = two.spawned();
-    let calls = future::try_join_all((1..=3).map(|count| Echo::ask(&one.network, NodeId(2), count)));
-    tokio::join!(env::cork::corked(calls), gate.open_for(4)).0.unwrap();
-    assert_eq!([&one, &two].map(|node| (node.messages(), node.writes())), [(4, 2); 2]);
-    assert_eq!(two.spawned(), spawned);
+#[test]
+fn the_requests_of_a_turn_and_their_responses_take_one_write_each_and_no_task() {
+    let test = async |protocol| {
+        let lab = Lab::new(protocol).with(STOPPED_TIMERS);
+        let ((one, two), gate) = (lab.acquainted_pair().await, Arc::new(Gate::default()));
+        two.network.serve(gate.clone());
+        tokio::join!(Echo::ask(&one.network, NodeId(2), 1), gate.open_for(1)).0.unwrap();
+        let before = [&one, &two].map(|node| (node.spawned(), node.sleeps()));
+        let calls = future::try_join_all((1..=20).map(|count| Echo::ask(&one.network, NodeId(2), count)));
+        tokio::join!(calls, gate.open_for(21)).0.unwrap();
+        assert_eq!([&one, &two].map(|node| (node.messages(), node.writes())), [(21, 2); 2]);
+        let [sender, receiver] = before;
+        assert_eq!((two.spawned(), two.sleeps()), receiver);
+        assert_eq!((one.spawned(), one.sleeps()), (sender.0 + 1, sender.1 + 1), "all calls share the reminders");
+    };
+    let runtime = env::node_runtime(1).unwrap();
+    for protocol in [Protocol::Plain, Protocol::PlainOverTls] {
+        let (done, is_done) = tokio::sync::oneshot::channel();
+        runtime.block_on(async {
+            Env::os().spawn("test", async move {
+                test(protocol).await;
+                done.send(()).unwrap();
+            });
+            is_done.await.expect("the test has passed");
+        });
+    }
 }
 
-async fn a_busy_connection_coalesces_its_requests(lab: Lab) {
-    let (one, _two) = lab.with(STOPPED_TIMERS).acquainted_pair().await;
+fn cluster_state() -> Request {
+    Request::Cluster(ClusterRequest::ClusterState)
+}
+
+async fn requests_of_both_directions_share_a_connection(lab: Lab) {
+    let (one, two) = lab.acquainted_pair().await;
+    one.network.call(NodeId(2), cluster_state()).await.unwrap();
+    two.network.call(NodeId(1), cluster_state()).await.unwrap();
+    assert_eq!((one.echo.calls(), two.echo.calls()), (1, 1));
+    assert!(two.network.0.links.read().is_empty());
+
+    // A restarted node has not connected, so the other one does.
+    let again = lab.start_at(7, 1, one.stop().await).await;
+    while two.network.call(NodeId(1), cluster_state()).await.is_err() {
+        tokio::time::sleep(Duration::from_millis(2)).await;
+    }
+    assert_eq!(again.echo.calls(), 1);
+}
+
+async fn a_dead_peer_is_not_connected_while_its_requests_last(lab: Lab) {
+    let ((one, two), gate) = (lab.acquainted_pair().await, Arc::new(Gate::default()));
+    two.network.serve(gate.clone());
+    let crash = async {
+        until(|| gate.waiting.load(Ordering::Relaxed) == 1 && two.network.is_connected(NodeId(1))).await;
+        one.network.close();
+    };
+    assert!(tokio::join!(one.network.call(NodeId(2), deferrable_request()), crash).0.is_err());
+    until(|| !two.network.is_connected(NodeId(1))).await;
+}
+
+async fn a_caller_is_reminded_of_a_call_that_lasts(lab: Lab) {
+    let ((one, two), gate) = (lab.acquainted_pair().await, Arc::new(Gate::default()));
+    two.network.serve(gate.clone());
+    // The first call has to connect, and the second does not.
+    for calls in 1..=2 {
+        let mut call = one.network.call(NodeId(2), cluster_state());
+        assert!(crate::prompt_response(&one.network, NodeId(2), &mut call).await.is_none());
+        tokio::join!(call, gate.open_for(calls)).0.unwrap();
+    }
+}
+
+async fn the_response_to_a_cancelled_call_reaches_no_later_one(lab: Lab) {
+    let (one, _two) = lab.acquainted_pair().await;
     Echo::ask(&one.network, NodeId(2), 1).await.unwrap();
-    future::try_join_all((0..20).map(|count| Echo::ask(&one.network, NodeId(2), count))).await.unwrap();
-    assert!(one.writes() - 1 <= crate::knobs::COALESCING_REQUESTS.get() as u64, "{} writes", one.writes());
+    assert!(Echo::ask(&one.network, NodeId(2), 2).now_or_never().is_none());
+    assert_eq!(Echo::ask(&one.network, NodeId(2), 3).await, Ok((NodeId(1), 3)));
 }
 
 async fn requests_that_have_begun_outlive_their_connection(lab: Lab) {

@@ -36,7 +36,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use env::cork::corked;
 use env::{BoxFuture, FastPath, Mono, buggify, hesitate, moment, probe};
 use futures::stream::{FuturesUnordered, StreamExt};
 use keyspace::{Key, Timestamp};
@@ -239,7 +238,7 @@ impl Commit<'_> {
             }
             let (share, response) = tokio::select! {
                 biased;
-                response = corked(open.next()) => response.expect("prewrites are open"),
+                response = open.next() => response.expect("prewrites are open"),
                 alive = heartbeats.next() => match alive {
                     Ok(()) => {
                         moment!(env, "prewrites_take_long");

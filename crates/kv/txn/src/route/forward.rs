@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use keyspace::{Key, NodeId};
 use rpc::cluster::{ClusterReply, ClusterRequest};
 use rpc::forward::{ForwardRequest, ForwardResponse};
-use rpc::leader::Backoff;
+use rpc::leader::{Backoff, await_response};
 use rpc::{Request, Response};
 
 use super::{Route, Router};
@@ -55,7 +55,8 @@ impl Router {
     pub async fn forward(&self, route: &Route, to: NodeId, request: ForwardRequest) -> ForwardResponse {
         let call = self.network.call(to, Request::Cluster(ClusterRequest::Forward(request)));
         let other_leader = || self.directory.leader_here(route.descriptor.id).filter(|leader| *leader != to);
-        let response = match self.env.timeout_unless(self.env.knobs().rpc_timeout, call, other_leader).await {
+        let timeout = self.env.knobs().rpc_timeout;
+        let response = match await_response(&self.env, &*self.network, to, call, timeout, other_leader).await {
             Ok(Ok(Response::Cluster(Ok(ClusterReply::Forwarded(response))))) => response,
             _ => ForwardResponse::default(),
         };

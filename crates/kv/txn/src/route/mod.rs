@@ -29,7 +29,6 @@ pub(crate) mod touched_ranges;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use env::cork::corked;
 use env::sync::{ReadMostly, RwLock};
 use env::{BoxFuture, Env};
 use futures::stream::{FuturesUnordered, StreamExt};
@@ -56,9 +55,6 @@ const REQUEST_KEY_BYTES_MAX: usize = 8 << 20;
 
 /// An upper estimate of what the encoding of a request adds to each key or span.
 const KEY_OVERHEAD_BYTES: usize = 16;
-
-/// The requests for this many items leave in one message to each node. For more, the local work would hold them up.
-const CORKED_ITEMS_MAX: usize = 128;
 
 /// The source of range descriptors. `node` supplies `placement`'s directory. Results may be stale.
 pub trait Directory: Send + Sync + 'static {
@@ -385,7 +381,7 @@ impl Router {
         items: Vec<T>,
         make: impl Fn(&[T]) -> RangeBody + Sync,
     ) -> Vec<(Vec<T>, KvResult<RangeReply>)> {
-        let (make, is_small) = (&make, items.len() <= CORKED_ITEMS_MAX);
+        let make = &make;
         let mut responses = Vec::new();
         let mut open = FuturesUnordered::new();
         let mut to_do = Some((items, Backoff::new()));
@@ -402,7 +398,7 @@ impl Router {
                     Err((rest, error)) => responses.push((rest, Err(error))),
                 }
             }
-            match if is_small { corked(open.next()).await } else { open.next().await } {
+            match open.next().await {
                 Some((share, _, Ok(Sent::Reply(reply)))) => responses.push((share, Ok(reply))),
                 Some((share, backoff, Ok(Sent::Rerouted))) => to_do = Some((share, backoff)),
                 Some((share, _, Err(error))) => responses.push((share, Err(error))),
