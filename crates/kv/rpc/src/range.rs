@@ -61,6 +61,13 @@ pub type RangeResponse = KvResult<RangeReply>;
 pub enum RangeBody {
     Read(ReadRequest),
     Get(GetRequest),
+    /// A read that claims the unique keys of new rows. If all are free, it also locks those `parents` FOR KEY SHARE that need no
+    /// wait (protocol.md, rule 20). The reply then has a further result for each parent, with an empty row if it exists and is
+    /// locked. It requires cluster version 10.
+    ClaimWithParents {
+        claim: ReadRequest,
+        parents: Vec<Key>,
+    },
     Refresh(RefreshRequest),
     ReleaseLocks(ReleaseLocksRequest),
     KeepLocks(KeepLocksRequest),

@@ -4,6 +4,7 @@
 //! | --- | --- |
 //! | `row.rs`, `begin.rs` | the lock of one contended row, which may come with the start timestamp |
 //! | `skip_locked.rs`, `weak.rs` | SKIP LOCKED, and upgrading a weak lock |
+//! | `parents.rs` | the parents of foreign keys, which are locked with a claim or known already |
 //! | `implicit.rs` | inserts and deletes without explicit locks |
 //! | `hold.rs`, `lease.rs` | locks on objects other than rows, and the node's lease on them |
 //! | `lost.rs`, `release.rs` | finding lost locks, and releasing locks |
@@ -15,6 +16,7 @@ mod implicit;
 pub(crate) mod lease;
 pub(crate) mod lockers;
 mod lost;
+mod parents;
 pub(crate) mod release;
 mod row;
 mod skip_locked;

@@ -180,6 +180,9 @@ pub trait StatementState {
 pub trait TableLocking {
     fn has_locked(&self, table: &Table, how: TableUse) -> bool;
 
+    /// False if [`TableLocking::lock_table`] is not expected to wait for any table.
+    fn may_wait_for_tables(&self) -> bool;
+
     fn lock_table<'a>(&'a self, ctx: &'a Context, table: &'a Table, how: TableUse) -> BoxFuture<'a, SqlResult<()>>;
 
     /// Moves the transaction and the session's catalog to a fresh timestamp. Returns false if the transaction cannot move.

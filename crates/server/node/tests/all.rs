@@ -36,6 +36,7 @@ mod lock_counts;
 mod lost_locks;
 mod on_disk;
 mod online_rewrites;
+mod parent_locks;
 mod paused_machine;
 mod piped_client;
 mod pipelines;

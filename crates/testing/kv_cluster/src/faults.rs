@@ -181,6 +181,7 @@ impl Step {
         Some(match body {
             RangeBody::Read(_)
             | RangeBody::Get(GetRequest { mode: GetMode::At { .. }, .. })
+            | RangeBody::ClaimWithParents { .. }
             | RangeBody::SkipLocked(_) => Step::Read,
             RangeBody::Refresh(_) => Step::Refresh,
             RangeBody::ReleaseLocks(_) | RangeBody::KeepLocks(_) => Step::ReleaseLocks,

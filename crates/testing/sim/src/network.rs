@@ -437,7 +437,7 @@ fn name_of(request: &Request) -> &'static str {
         Request::Cluster(ClusterRequest::Forward(_)) => "Forward",
         Request::Cluster(_) => "Cluster",
         Request::Range(request) => match &request.body {
-            RangeBody::Read(_) | RangeBody::Get(_) => "Read",
+            RangeBody::Read(_) | RangeBody::Get(_) | RangeBody::ClaimWithParents { .. } => "Read",
             RangeBody::Refresh(_) => "Refresh",
             RangeBody::ReleaseLocks(_) => "ReleaseLocks",
             RangeBody::KeepLocks(_) => "KeepLocks",

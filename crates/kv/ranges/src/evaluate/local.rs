@@ -18,15 +18,19 @@ fn evaluation(shared: &Arc<Shared>, range: RangeId, epoch: Epoch) -> Option<Eval
 }
 
 pub fn get(shared: &Arc<Shared>, range: RangeId, epoch: Epoch, get: &GetRequest) -> Option<LocalValue> {
-    let request = evaluation(shared, range, epoch)?;
+    get_for(&evaluation(shared, range, epoch)?, get)
+}
+
+/// [`get`] for any sender.
+pub(super) fn get_for(request: &Evaluation<'_>, get: &GetRequest) -> Option<LocalValue> {
     if let Some((txn, _)) = get.lock() {
         let needs_inquiry = !implicit_locks::inquiries_of_get(&request.replica, get).is_empty();
-        if needs_inquiry || shared.pinned_memory.check().is_err() && request.replica.locks.is_large(txn) {
+        if needs_inquiry || request.shared.pinned_memory.check().is_err() && request.replica.locks.is_large(txn) {
             return None;
         }
     }
-    let point::Found { version, lock_table } = point::get_at_once(&request, get).ok()??;
-    cost::note_get(&request, &get.key);
+    let point::Found { version, lock_table } = point::get_at_once(request, get).ok()??;
+    cost::note_get(request, &get.key);
     Some(LocalValue { value: version.map(|version| version.value), lock_table })
 }
 

@@ -33,6 +33,7 @@ mod lock;
 mod locking_read;
 mod merge;
 mod page;
+mod parents;
 mod point;
 mod prefetch;
 mod prewrite;
@@ -69,6 +70,7 @@ pub async fn handle(shared: &Arc<Shared>, from: NodeId, request: RangeRequest) -
     let RangeRequest { range, epoch, body } = request;
     let Some(replica) = shared.replica(range) else { return Err(KvError::RangeNotFound { range }) };
     let request = Evaluation { shared, replica, from, epoch };
+    let (body, parents) = parents::split_off(body);
     let scans = cost::note_request(&request, &body);
     check_lock_memory(&request, &body)?;
     let inquiries = implicit_locks::inquiries(&request, &body);
@@ -82,11 +84,16 @@ pub async fn handle(shared: &Arc<Shared>, from: NodeId, request: RangeRequest) -
         RangeBody::Get(get) => point::get_at_once(&request, get).map(|found| found.map(|it| it.reply(get))).transpose(),
         _ => None,
     };
-    let response = match at_once {
+    let mut response = match at_once {
         Some(response) => response,
         None => Box::pin(dispatch(request, body)).await,
     };
     scans.note_rows(shared, range, from, &response);
+    if let (Some(parents), Ok(RangeReply::Read(reply))) = (parents, &mut response)
+        && let Some(replica) = shared.replica(range)
+    {
+        parents.lock(&Evaluation { shared, replica, from, epoch }, reply);
+    }
     match response {
         Err(error) if !is_comparison => Err(Box::pin(after_error(shared, range, error)).await),
         response => response,
@@ -142,6 +149,7 @@ async fn dispatch(request: Evaluation<'_>, body: RangeBody) -> RangeResponse {
     match body {
         RangeBody::Read(read) => read::read(&request, read).await.map(RangeReply::Read),
         RangeBody::Get(get) => point::get(&request, get).await,
+        RangeBody::ClaimWithParents { .. } => unreachable!("its parents have been split off"),
         RangeBody::Refresh(refresh) => refresh::refresh(&request, refresh).await.map(|()| RangeReply::Refreshed),
         RangeBody::ReleaseLocks(release) => release::release(&request, release).await.map(|()| RangeReply::Released),
         RangeBody::KeepLocks(keep) => release::keep(&request, keep).await.map(|()| RangeReply::Released),

@@ -37,6 +37,7 @@ wire_enum!(RangeBody {
     27 => ResolveLater(request),
     29 => IntendDeletes { txn, keys },
     30 => Fence { span, at, txn },
+    31 => ClaimWithParents { claim, parents },
 } or Get(GetRequest));
 wire_enum!(RangeReply {
     1 => Read(reply),

@@ -166,6 +166,7 @@ fn is_brief(request: &Request) -> bool {
         RangeBody::Refresh(refresh) => {
             are_few(refresh.spans.len()) && refresh.spans.iter().all(|span| span.as_point().is_some())
         }
+        RangeBody::ClaimWithParents { claim, parents } => are_few(claim.reads.len() + parents.len()),
         RangeBody::Get(_) | RangeBody::Record(_) | RangeBody::Sequence(_) => true,
         _ => false,
     }

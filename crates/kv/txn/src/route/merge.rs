@@ -58,6 +58,8 @@ fn depends_on(body: &RangeBody, mut test: impl FnMut(&[u8]) -> bool) -> bool {
         RangeBody::Changes(changes) => changes.spans.iter().any(|span| test(&span.start)),
         // An insert has read its key before, if that may be inherited.
         RangeBody::CommitOneRange(_) | RangeBody::Prewrite(_) | RangeBody::PrewriteRun(_) => false,
+        // It is sent only for keys without a base.
+        RangeBody::ClaimWithParents { .. } => false,
         // These concern only locks and later writes. A sequence has no base.
         RangeBody::Refresh(_)
         | RangeBody::ReleaseLocks(_)

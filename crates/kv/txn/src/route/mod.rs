@@ -331,7 +331,7 @@ impl Router {
     /// Adds what only the gateway knows to a range's error.
     #[cold]
     fn explain(&self, error: KvError, request: &dyn Fn() -> RangeBody) -> KvError {
-        use RangeBody::{Get, Ingest, Read, Refresh, SkipLocked};
+        use RangeBody::{ClaimWithParents, Get, Ingest, Read, Refresh, SkipLocked};
         match error {
             KvError::DiskFull { why } => {
                 KvError::DiskFull { why: format!("{why} {}", self.space_holders.read()).trim_end().to_owned() }
@@ -339,7 +339,10 @@ impl Router {
             // The node was declared dead, so a retry succeeds. A commit must first determine its outcome.
             KvError::BelowGcThreshold { at, .. }
                 if self.readers.has_covered(at)
-                    && matches!(request(), Read(_) | Get(_) | Refresh(_) | SkipLocked(_) | Ingest(_)) =>
+                    && matches!(
+                        request(),
+                        Read(_) | Get(_) | ClaimWithParents { .. } | Refresh(_) | SkipLocked(_) | Ingest(_)
+                    ) =>
             {
                 KvError::TxnAborted
             }

@@ -97,6 +97,7 @@ impl<F: Fn() -> RangeBody> LeaderSearch for RangeSearch<'_, F> {
         self.waits_for_locks = match &body {
             RangeBody::Read(read) => read.lock.is_some(),
             RangeBody::Get(get) => get.lock().is_some(),
+            RangeBody::ClaimWithParents { .. } => true,
             _ => false,
         };
         Request::Range(RangeRequest { range: self.range(), epoch: self.route.descriptor.epoch, body })

@@ -78,7 +78,11 @@ pub(crate) struct LockSet {
     pub reads_latest: bool,
     /// The spans into which keys can be inserted without a lock and without a request.
     pub vacancies: Vacancies,
+    /// The last rows that foreign key checks have found and locked. All are forgotten when any lock may stop counting.
+    pub parents: Vec<Key>,
 }
+
+const PARENTS_MAX: usize = 32;
 
 const REQUESTED_SPANS_MAX: usize = 64;
 
@@ -190,6 +194,7 @@ impl LockSet {
             awaited_tables,
             reads_latest,
             vacancies,
+            parents,
         } = self;
         keys.clear();
         packed.reset();
@@ -199,6 +204,7 @@ impl LockSet {
         awaited.reset();
         awaited_tables.reset();
         vacancies.clear();
+        parents.clear();
         (*last_packing, *reads_latest) = (None, false);
     }
 
@@ -384,6 +390,7 @@ impl LockSet {
     /// Exempts the row locks taken at or after `from` from validation. They are still held. Table locks stay validated, because
     /// the restarted statement does not request them again.
     pub fn restart(&mut self, from: CommandId) {
+        self.parents.clear();
         let exempt = |grants: &mut Grants| {
             grants
                 .iter_mut()
@@ -418,6 +425,7 @@ impl LockSet {
 
     /// Removes the grants made at or after `from`.
     pub fn undo(&mut self, from: CommandId) -> Undone {
+        self.parents.clear();
         let mut undone = Undone::default();
         let keep_earlier = |grants: &mut Grants| {
             grants.retain(|grant| grant.since < from);
@@ -451,6 +459,7 @@ impl LockSet {
     }
 
     pub fn forget(&mut self, key: &Key) {
+        self.parents.clear();
         if let Some(packed) = self.packed.if_used() {
             packed.remove(key);
         }
@@ -470,6 +479,17 @@ impl LockSet {
     pub fn are_few_and_all(&self, test: impl FnMut(LockedKey) -> bool) -> bool {
         self.packed.is_empty()
             && self.keys.iter().filter_map(|(key, grants)| to_validate(key.clone(), grants)).all(test)
+    }
+
+    /// Adds a row to [`LockSet::parents`], if the commit will validate its lock.
+    pub fn note_parent(&mut self, key: &Key) {
+        let counts = self.grants(key).is_some_and(|grants| grants.iter().any(|grant| grant.counts));
+        if counts && !self.parents.contains(key) {
+            if self.parents.len() == PARENTS_MAX {
+                self.parents.remove(0);
+            }
+            self.parents.push(key.clone());
+        }
     }
 
     pub fn holds(&self, key: &Key) -> bool {

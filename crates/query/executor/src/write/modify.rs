@@ -540,7 +540,15 @@ impl Modification {
     async fn change(&mut self, ctx: &Context, count: usize) -> SqlResult<()> {
         let prepared = self.prepare(ctx, count).await;
         let allows_swaps = matches!(self.node.operation, Operation::Update(_));
-        let options = StoreOptions { allows_swaps, is_last_write: self.is_last_write, ..StoreOptions::default() };
+        let may_lock_parents = self.steps.has_any(WriteStep::References)
+            && matches!(self.node.operation, Operation::Insert(None))
+            && self.steps.permit(FastPath::SharedRequest, &self.node.operation);
+        let options = StoreOptions {
+            allows_swaps,
+            is_last_write: self.is_last_write,
+            may_lock_parents,
+            ..StoreOptions::default()
+        };
         // A unique violation in an earlier row takes precedence over a constraint violation in a later one.
         if prepared.as_ref().err().is_none_or(|error| error.kind() == ErrorKind::Constraint && !allows_swaps) {
             if self.writer.policies.is_some() {

@@ -84,7 +84,7 @@ impl WriteSteps {
                 storage | UniqueEntries | Bounds | Generated | Checks | references
             }
             (FastPath::DirectWrite, Operation::BuildIndex(_)) => Entries | UniqueEntries,
-            (FastPath::CheckAtCommit, _) => {
+            (FastPath::CheckAtCommit | FastPath::SharedRequest, _) => {
                 storage
                     | UniqueEntries
                     | ComputedEntries

@@ -18,6 +18,7 @@ use types::Row;
 use super::change::{Change, differ};
 use super::claims::{postpone, rules_out_requests};
 use super::encoded::{Encoded, EncodedEntries, EncodedEntry, Extent, trim};
+use super::foreign_key::{FEW_ROWS, expected_parents};
 use super::latest::{self, CLAIM, FEW_KEYS, row_lock};
 use super::named_key::NamedKey;
 use super::plan::IndexPlan;
@@ -36,6 +37,8 @@ pub(super) struct StoreOptions<'a> {
     pub is_last_write: bool,
     /// Queries may read the table at the transaction's snapshot. It is false for storage that is being filled.
     pub may_be_read: bool,
+    /// The batch consists of new rows of one table, and no user code runs before their foreign keys are checked.
+    pub may_lock_parents: bool,
 }
 
 /// A write of one index entry.
@@ -146,7 +149,13 @@ pub(super) async fn store(
     }
     let is_unlocked = writes.may_claim_unlocked(ctx, &claims, options).await?;
     let is_checked_later = is_unlocked || writes.postpone_claims(ctx, &claims, changes, options)?;
-    if !is_checked_later && let Some(write) = writes.first_duplicate(ctx, &claims, options).await? {
+    let are_free = !is_checked_later
+        && writes.may_claim_with_parents(ctx, &claims, changes, options)
+        && Box::pin(writes.claim_with_parents(ctx, &claims, changes)).await?;
+    if !is_checked_later
+        && !are_free
+        && let Some(write) = writes.first_duplicate(ctx, &claims, options).await?
+    {
         return Err(Box::pin(duplicate(ctx, changes, write)).await);
     }
     if !is_checked_later && options.may_be_read && !claims.is_empty() && ctx.txn().has_checked_above_snapshot() {
@@ -470,6 +479,26 @@ impl Writes {
         }
         let keys: SmallVec<[&[u8]; FEW_KEYS]> = claims.iter().map(|claim| self.key(claim)).collect();
         Ok(ctx.txn().writes().may_insert_unlocked(&keys).await?)
+    }
+
+    fn may_claim_with_parents(
+        &self,
+        ctx: &Context,
+        claims: &[&Write],
+        changes: &[Change],
+        options: StoreOptions<'_>,
+    ) -> bool {
+        options.may_lock_parents
+            && changes.len() <= FEW_ROWS
+            && self.only_claims(claims, options)
+            && ctx.txn().locks().may_claim_with_parents(self.key(claims[0]))
+    }
+
+    /// Locks the unique keys of the batch and the parents of its rows with one request. Returns true if all keys are free.
+    async fn claim_with_parents(&self, ctx: &Context, claims: &[&Write], changes: &[Change]) -> SqlResult<bool> {
+        let keys: SmallVec<[Key; FEW_KEYS]> = claims.iter().map(|claim| self.key(claim).into()).collect();
+        let parents = expected_parents(ctx, changes).await?;
+        Ok(ctx.txn().locks().claim_with_parents(ctx.snapshot().with_own_writes(), &keys, CLAIM, parents).await?)
     }
 
     /// True if the batch only claims keys, which will be checked together with those of later rows.

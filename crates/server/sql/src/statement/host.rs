@@ -496,6 +496,10 @@ impl TableLocking for SessionHost {
         self.run().used.has_use(table, how)
     }
 
+    fn may_wait_for_tables(&self) -> bool {
+        self.cx().server().locks.tables.are_announced()
+    }
+
     fn lock_table<'a>(&'a self, ctx: &'a Context, table: &'a Table, how: TableUse) -> BoxFuture<'a, SqlResult<()>> {
         Box::pin(locks::lock_reached(self.cx(), &ctx.shared.catalog, table, how))
     }

@@ -12,5 +12,6 @@ pub(super) mod unplanned;
 mod user_cast;
 
 pub(crate) use key::cast;
+pub(super) use parents::{FEW_ROWS, expected_parents};
 pub(super) use queue::ReferentialQueue;
 pub use user_cast::needs_user_cast;

@@ -4,15 +4,19 @@ use std::borrow::Cow;
 
 use catalog::{Catalog, ColumnId, Table, TableUse};
 use keyspace::Key;
-use smallvec::SmallVec;
+use smallvec::{SmallVec, smallvec};
 use sqlstate::SqlResult;
 use txn::{Conflict, Isolation, LockMode, TxnError};
 use types::{Datum, Row};
 
 use crate::Context;
 use crate::row_format::{IndexFormat, TableFormat};
+use crate::write::change::Change;
 use crate::write::latest::{self, FEW_KEYS, row_lock};
 use crate::write::plan::{Parents, WritePlan, missing, position_of};
+
+/// The most rows of one batch whose parents are locked early or remembered.
+pub(in crate::write) const FEW_ROWS: usize = 8;
 
 /// How parent rows are looked up.
 #[derive(Clone, Copy)]
@@ -123,9 +127,42 @@ impl Parents {
     }
 }
 
+/// The entries that the checks of these new rows will lock, as far as that is known before they run. It locks their tables.
+pub(in crate::write) async fn expected_parents(ctx: &Context, changes: &[Change]) -> SqlResult<Vec<Key>> {
+    let mut entries = Vec::new();
+    if ctx.is_replica() || ctx.session()?.may_wait_for_tables() {
+        return Ok(entries);
+    }
+    for key in changes[0].plan.declared_keys(ctx)? {
+        if key.descriptor.period || !key.parent.table.stores_rows() {
+            continue;
+        }
+        let mut keys = Vec::new();
+        for row in changes.iter().filter_map(|change| change.new.as_ref()) {
+            if let Ok(Some(reference)) = key.reference_of(ctx, row) {
+                keys.push(key.parent_key(ctx, &reference).await?);
+            }
+        }
+        if !keys.is_empty() {
+            ctx.lock_table(&key.parent.table, TableUse::Lock).await?;
+            entries.extend(key.parent.entries(ctx, keys).unwrap_or_default().into_iter().flatten());
+        }
+    }
+    entries.sort_unstable();
+    entries.dedup();
+    Ok(entries)
+}
+
 /// A parent that the transaction's snapshot still shows, but that has been deleted since, is a serialization failure.
 async fn lock_entries(ctx: &Context, entries: &[Key]) -> SqlResult<SmallVec<[bool; FEW_KEYS]>> {
+    let (locks, are_few) = (ctx.txn().locks(), entries.len() <= FEW_ROWS);
+    if are_few && entries.iter().all(|entry| locks.has_parent(ctx.snapshot().with_own_writes(), entry)) {
+        return Ok(smallvec![true; entries.len()]);
+    }
     let found = latest::lock(ctx, entries, row_lock(LockMode::KeyShare)).await?;
+    if are_few {
+        locks.note_parents(entries.iter().zip(&found).filter(|(_, exists)| **exists).map(|(entry, _)| entry));
+    }
     if !found.contains(&false) || ctx.txn().isolation() == Isolation::ReadCommitted {
         return Ok(found);
     }
