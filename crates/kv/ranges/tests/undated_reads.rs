@@ -41,12 +41,12 @@ async fn write(client: &Client, at: Timestamp) -> Result<Timestamp, KvError> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_fetch_serves_the_reads_of_ten_milliseconds() {
+async fn one_fetch_serves_the_reads_of_a_tenth_of_a_second() {
     let (_cluster, client) = start().await;
     let mut fetched = 0;
     for _ in 0..50 {
         fetched += read(&client, "a").await.1;
-        sleep(Duration::from_millis(2)).await;
+        sleep(Duration::from_millis(20)).await;
     }
     assert_eq!(fetched, 10);
 }
@@ -59,7 +59,7 @@ async fn a_delayed_writer_does_not_commit_below_a_read() {
         let at = client.0.now();
         read_undated(&client).await;
         if is_dated {
-            sleep(Duration::from_millis(20)).await;
+            sleep(Duration::from_millis(200)).await;
             read_undated_other(&client).await;
         }
         for _also_repeated in 0..2 {
@@ -79,7 +79,7 @@ async fn read_undated_other(client: &Client) {
 async fn a_dated_read_pushes_no_later_writer() {
     let (_cluster, client) = start().await;
     read_undated(&client).await;
-    sleep(Duration::from_millis(20)).await;
+    sleep(Duration::from_millis(200)).await;
     read(&client, "b").await;
     write(&client, client.0.now()).await.unwrap();
 }

@@ -23,7 +23,7 @@ use rpc::fetch_log::{Fetch, FetchLog};
 use super::timestamp_cache::{Read, TimestampCache};
 
 /// A read fetches a timestamp if its node has fetched none for this long. Earlier reads then get a timestamp and leave the list.
-const FETCH_INTERVAL: Duration = Duration::from_millis(10);
+const FETCH_INTERVAL: Duration = Duration::from_millis(100);
 const PAUSE_AFTER_PUSH: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Default)]
