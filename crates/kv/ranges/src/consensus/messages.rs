@@ -3,6 +3,7 @@
 use keyspace::ReplicaId;
 use raft::prelude::{ConfChangeV2, Message, MessageType};
 use raft_prost::{DecodeError, Message as _};
+use smallvec::SmallVec;
 
 const VERSION: u8 = 1;
 /// The tag of a message's first field.
@@ -64,6 +65,19 @@ pub fn withhold_commit(message: &mut Message) {
     }
 }
 
+/// Keeps only the last heartbeat to each follower. It has the newest commit index, and its response confirms all earlier requests
+/// for a confirmation too.
+pub(super) fn drop_superseded_heartbeats(messages: &mut Vec<Message>) {
+    let is_heartbeat = |message: &Message| message.msg_type() == MessageType::MsgHeartbeat;
+    let mut later: SmallVec<[u64; 8]> = messages.iter().filter(|it| is_heartbeat(it)).map(|it| it.to).collect();
+    messages.retain(|message| {
+        !is_heartbeat(message) || {
+            let to = later.remove(0);
+            !later.contains(&to)
+        }
+    });
+}
+
 /// An empty change leaves a joint configuration.
 pub fn decode_change(bytes: &[u8]) -> Result<ConfChangeV2, DecodeError> {
     ConfChangeV2::decode(bytes)
@@ -72,6 +86,22 @@ pub fn decode_change(bytes: &[u8]) -> Result<ConfChangeV2, DecodeError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn each_follower_gets_only_its_last_heartbeat() {
+        use MessageType::{MsgAppend, MsgHeartbeat};
+        let message = |(kind, to, commit): (MessageType, u64, u64)| Message {
+            msg_type: kind as i32,
+            to,
+            commit,
+            ..Message::default()
+        };
+        let all =
+            [(MsgHeartbeat, 2, 1), (MsgHeartbeat, 3, 1), (MsgAppend, 2, 1), (MsgAppend, 2, 2), (MsgHeartbeat, 2, 2)];
+        let mut messages = all.map(message).to_vec();
+        drop_superseded_heartbeats(&mut messages);
+        assert_eq!(messages, all.map(message)[1..]);
+    }
 
     #[test]
     fn a_vote_is_recognized_in_its_encoding() {

@@ -670,7 +670,8 @@ impl Consensus {
 
     /// A leader replicates its entries while it syncs them (section 10.2.1 of the Raft thesis). Any other message may be a promise.
     fn take_messages(&mut self, output: &mut Output) {
-        let messages = std::mem::take(&mut self.raft.raft.msgs);
+        let mut messages = std::mem::take(&mut self.raft.raft.msgs);
+        messages::drop_superseded_heartbeats(&mut messages);
         assert!(messages.iter().all(is_contiguous), "entries are sent with the place that they follow");
         let is_leader_transfer = |message: &&Message| message.msg_type() == MessageType::MsgTimeoutNow;
         output.transfers_in = messages.iter().find(is_leader_transfer).map(|message| message.term);

@@ -572,9 +572,9 @@ impl Peer {
 
     // ---- the lease ----
 
-    /// Renews the lease once per heartbeat, if it is in use and there are other voters.
-    pub fn renew_lease_if_used(&mut self, heartbeat_ticks: u64) {
-        let is_due = self.ticks.is_multiple_of(heartbeat_ticks.max(1));
+    /// Renews the lease with each heartbeat, if it is in use and there are other voters. The two then share one message.
+    pub fn renew_lease_if_used(&mut self) {
+        let is_due = !self.consensus.is_between_heartbeats();
         if is_due && self.replica.leadership.take_lease_use() && self.replica.leadership.view().leads {
             self.mark_active();
             self.lease_renewal.renew(self.consensus.term());
