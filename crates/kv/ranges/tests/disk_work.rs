@@ -94,6 +94,32 @@ async fn new_replicas_share_flushes_and_survive_a_crash_before_the_next() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn removals_wait_for_one_flush_unless_a_replica_returns() {
+    let cluster = Cluster::new(7, 2, |_| {});
+    let ranges = bootstrap(&cluster, 1, 10).await;
+    join_all(ranges.iter().map(|range| add_learner(&cluster, *range, 2))).await;
+    let remove = async |range: u64| {
+        let change = AdminRequest::ChangeReplicas { add: vec![], remove: vec![ReplicaId(100 * range + 2)] };
+        cluster.client().admin(&key(range), change).await.unwrap();
+        until("the removal", || cluster.replica(2, range).is_none()).await;
+    };
+    let before = cluster.calls(2).count("flush");
+    let flushes = || cluster.calls(2).count("flush") - before;
+    for range in &ranges[1..] {
+        remove(*range).await;
+    }
+    assert_eq!(flushes(), 0);
+    sleep(Duration::from_secs(31)).await;
+    assert_eq!((flushes(), cluster.log_bytes(2, &ranges[1..])), (1, 0));
+
+    remove(FIRST).await;
+    let add = vec![replica(2, 5000, ReplicaRole::Learner)];
+    cluster.client().admin(&key(FIRST), AdminRequest::ChangeReplicas { add, remove: vec![] }).await.unwrap();
+    sleep(Duration::from_secs(10)).await;
+    assert!(cluster.replica(2, FIRST).is_some_and(|(_, applied)| applied > 0));
+}
+
 /// The power fails at each moment of a replica's creation, its first snapshot and a run that follows.
 #[tokio::test(start_paused = true)]
 async fn a_new_replica_survives_a_crash_at_any_step() {

@@ -185,6 +185,10 @@ async fn a_removed_replica_destroys_itself() {
     cluster.start(away);
     tokio::time::sleep(Duration::from_secs(15)).await;
     assert!(cluster.store(away).is_empty(), "{:?}", cluster.store(away).statuses());
+    // A crash before the next flush brings it back, and it asks again.
+    cluster.restart(away).await;
+    tokio::time::sleep(Duration::from_secs(45)).await;
+    assert!(cluster.store(away).is_empty(), "{:?}", cluster.store(away).statuses());
     // It does not return under its old id, even after a restart.
     cluster.restart(away).await;
     assert!(cluster.store(away).is_empty());

@@ -58,13 +58,22 @@ pub trait Engine: Pressure + Stats + Send + Sync + 'static {
     fn flush(&self) -> Result<()>;
 
     /// Frees the disk space of truncated log entries, and of flushed range deletions in [`Family::Data`]. Joins small files.
-    fn reclaim(&self) -> Result<()>;
+    fn reclaim(&self, effort: Effort) -> Result<()>;
 
     /// Rewrites the files of `start..end` in [`Family::Data`] without their deleted entries. It blocks.
     fn compact(&self, _start: &[u8], _end: &[u8]) {}
 
     /// Returns the fatal error of this engine, if any call or background job has hit one. It is cheap.
     fn health(&self) -> Result<()>;
+}
+
+/// How much [`Engine::reclaim`] may rewrite to free the space of deleted spans.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Effort {
+    /// A few times what it frees. Other spans wait until there are more of them, or for ordinary compactions.
+    Proportionate,
+    /// Whatever it takes.
+    Full,
 }
 
 /// Signs that an engine is overloaded, to which its callers adapt.

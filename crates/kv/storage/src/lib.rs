@@ -44,7 +44,7 @@ pub use bounds::{after_entries, entries_end};
 pub use cache::{CachedEngine, Latest, Leaf, LeafReader, Lookups, Newest, NoFill};
 pub use cache_files::{CacheFile, CacheFiles, Extent};
 pub use encryption::{FileCipher, StoreKeys};
-pub use engine::{DiskUsage, Durability, Engine, FreeSpace, Iter, Pressure, Snapshot, Stats};
+pub use engine::{DiskUsage, Durability, Effort, Engine, FreeSpace, Iter, Pressure, Snapshot, Stats};
 pub use error::{Error, Result};
 pub use family::{Family, SUFFIX_LEN};
 pub use log_store::{LogChange, LogEntry, LogState, LogStore};

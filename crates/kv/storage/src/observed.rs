@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::{
-    Batch, DiskUsage, Durability, Engine, Family, FreeSpace, LogStore, Pressure, Result, SUFFIX_LEN, Snapshot,
+    Batch, DiskUsage, Durability, Effort, Engine, Family, FreeSpace, LogStore, Pressure, Result, SUFFIX_LEN, Snapshot,
     SortedBatch, Stats,
 };
 
@@ -62,8 +62,8 @@ impl<O: WriteObserver> Engine for ObservedEngine<O> {
         self.engine.flush()
     }
 
-    fn reclaim(&self) -> Result<()> {
-        self.engine.reclaim()
+    fn reclaim(&self, effort: Effort) -> Result<()> {
+        self.engine.reclaim(effort)
     }
 
     fn compact(&self, start: &[u8], end: &[u8]) {

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use storage::{Batch, Durability, Engine, Family, Identity, RocksEngine, RocksOptions, Stats, StoreDirectory};
+use storage::{Batch, Durability, Effort, Engine, Family, Identity, RocksEngine, RocksOptions, Stats, StoreDirectory};
 
 const ENTRIES: u64 = 50_000;
 
@@ -59,9 +59,30 @@ fn a_deleted_span_is_reclaimed_after_a_flush() {
     batch.delete_range(Family::Data, key(1), key(ENTRIES));
     engine.write(&batch, Durability::Unlogged).unwrap();
     engine.flush().unwrap();
-    engine.reclaim().unwrap();
+    engine.reclaim(Effort::Proportionate).unwrap();
     assert!(engine.approximate_bytes(Family::Data, b"t", b"u").unwrap() < full / 50);
     assert!(engine.get(Family::Data, &key(0)).unwrap().is_some());
+}
+
+#[test]
+fn small_deleted_spans_are_collected_until_a_compaction_is_worth_it() {
+    for (fifths, effort, is_freed) in
+        [(1, Effort::Proportionate, false), (2, Effort::Proportionate, true), (1, Effort::Full, true)]
+    {
+        let folder = tempfile::tempdir().unwrap();
+        let engine = filled(folder.path());
+        let size = || engine.approximate_bytes(Family::Data, b"t", b"u").unwrap();
+        let full = size();
+        for fifth in 0..fifths {
+            let mut batch = Batch::new();
+            batch.delete_range(Family::Data, key(2 * fifth * ENTRIES / 5), key((2 * fifth + 1) * ENTRIES / 5));
+            engine.write(&batch, Durability::Unlogged).unwrap();
+            engine.flush().unwrap();
+            engine.reclaim(effort).unwrap();
+        }
+        let kept = if is_freed { 5 - fifths } else { 5 };
+        assert_eq!((5 * size() + full / 2) / full, kept, "{fifths} with {effort:?}");
+    }
 }
 
 #[test]
@@ -72,9 +93,9 @@ fn a_deleted_span_is_reclaimed_after_the_snapshot_that_kept_it() {
     batch.delete_range(Family::Data, key(1), key(ENTRIES));
     engine.write(&batch, Durability::Unlogged).unwrap();
     engine.flush().unwrap();
-    engine.reclaim().unwrap();
+    engine.reclaim(Effort::Proportionate).unwrap();
     drop(snapshot);
-    engine.reclaim().unwrap();
+    engine.reclaim(Effort::Proportionate).unwrap();
     assert!(engine.approximate_bytes(Family::Data, b"t", b"u").unwrap() < 100_000);
 }
 

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use storage::{Batch, Durability, Engine, Family};
+use storage::{Batch, Durability, Effort, Engine, Family};
 
 const PREFIX: &[u8] = b"n/timeline/";
 
@@ -90,7 +90,7 @@ impl Save<'_> {
         if archive.unflushed_bytes >= FLUSH_BYTES {
             archive.unflushed_bytes = 0;
             archive.engine.flush()?;
-            archive.engine.reclaim()?;
+            archive.engine.reclaim(Effort::Proportionate)?;
         }
         Ok(())
     }

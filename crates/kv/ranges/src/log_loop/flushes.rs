@@ -1,8 +1,9 @@
 //! Decides when the engine is flushed, and tracks what waits for a flush.
 //!
 //! The raft log is the write-ahead log of the applied state. So a log is truncated, and the log of a removed replica is
-//! erased, only after a flush that began later. A flush writes a file for each column family, so snapshots and removals
-//! share flushes, and cause at most two per second.
+//! erased, only after a flush that began later. A flush writes a file for each column family, and every few flushes cause a
+//! compaction. So snapshots share flushes, and cause at most two per second. What only frees space waits for a flush that has another
+//! reason, up to [`PATIENCE_TICKS`].
 
 use std::collections::BTreeSet;
 
@@ -12,6 +13,8 @@ use tokio::sync::oneshot;
 
 /// The minimum count of ticks between the start of a flush and that of a requested one.
 const INTERVAL_TICKS: u64 = 5;
+/// How long an expected flush may be put off: half a minute.
+const PATIENCE_TICKS: u64 = 300;
 /// On a disk that fills up, the unflushed writes stay below this fraction of the free space, down to [`BYTES_MIN`]. So their
 /// flush fits, and their log does not take the rest.
 const FREE_SPACE_DIVISOR: u64 = 4;
@@ -36,10 +39,14 @@ pub struct Flushes {
     bytes_max: Option<u64>,
     was_low: bool,
     not_before_tick: u64,
-    requested: Option<AfterFlush>,
+    /// The work of the next flush. Nobody waits for it unless it `is_requested`.
+    next: Option<AfterFlush>,
+    is_requested: bool,
+    /// The tick at which `next` was first seen.
+    expected_since: Option<u64>,
     running: Option<AfterFlush>,
     finished: Option<AfterFlush>,
-    /// The logs that `requested`, `running` and `finished` will erase.
+    /// The logs that `next`, `running` and `finished` will erase.
     obsolete_logs: BTreeSet<RangeId>,
 }
 
@@ -70,19 +77,28 @@ impl Flushes {
     pub fn note_disk(&mut self, free_bytes: Option<u64>, is_low: bool) {
         self.bytes_max = free_bytes.map(|free| (free / FREE_SPACE_DIVISOR).max(BYTES_MIN));
         if !std::mem::replace(&mut self.was_low, is_low) && is_low {
-            let step = if free_bytes.is_some() { &mut self.requested } else { &mut self.finished };
-            step.get_or_insert_default();
+            match free_bytes {
+                Some(_) => self.request(),
+                None => self.finished.get_or_insert_default(),
+            };
         }
     }
 
     /// Requests a flush that begins after this call.
     pub fn request(&mut self) -> &mut AfterFlush {
-        self.requested.get_or_insert_default()
+        self.is_requested = true;
+        self.expect()
+    }
+
+    /// Like [`Flushes::request`], but the flush may take [`PATIENCE_TICKS`] to begin, unless the disk is low.
+    pub fn expect(&mut self) -> &mut AfterFlush {
+        self.is_requested |= self.was_low;
+        self.next.get_or_insert_default()
     }
 
     /// Schedules the log of a removed replica to be erased after the next flush. The removal must be written.
     pub fn erase_after_flush(&mut self, range: RangeId) {
-        self.request().erasable.push(range);
+        self.expect().erasable.push(range);
         self.obsolete_logs.insert(range);
     }
 
@@ -99,14 +115,16 @@ impl Flushes {
 
     /// Returns true if the caller must start a flush now and call [`Flushes::finish`] when it ends.
     pub fn begin_if_due(&mut self, env: &Env, tick: u64) -> bool {
+        let is_overdue = self.next.is_some() && tick >= *self.expected_since.get_or_insert(tick) + PATIENCE_TICKS;
         let is_due = self.applied_bytes >= self.limit(env)
-            || self.requested.is_some() && tick >= self.not_before_tick
+            || (self.is_requested || is_overdue) && tick >= self.not_before_tick
             || self.applied_bytes > 0 && buggify!(env, "flush_is_due", 0.001);
         if self.running.is_some() || !is_due {
             return false;
         }
         (self.applied_bytes, self.not_before_tick) = (0, tick + INTERVAL_TICKS);
-        self.running = Some(self.requested.take().unwrap_or_default());
+        (self.is_requested, self.expected_since) = (false, None);
+        self.running = Some(self.next.take().unwrap_or_default());
         true
     }
 

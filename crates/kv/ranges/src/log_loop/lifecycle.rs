@@ -63,6 +63,7 @@ impl Lifecycle {
             return Err(refused(range, "a damaged replica of it is here"));
         }
         if replicas.flushes.has_obsolete_log(range) || replicas.writer.holds(range) {
+            replicas.flushes.request();
             return Err(refused(range, "the log of an earlier replica is still here"));
         }
         let engine = replicas.shared.engine.clone();

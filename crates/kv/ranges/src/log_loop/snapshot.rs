@@ -270,9 +270,11 @@ pub fn installed(replicas: &mut Replicas, range: RangeId, outcome: storage::Resu
     probe!("snapshot_installed");
     tracing::info!(%range, index = installing.index, "installed a snapshot");
     assert!(installing.index >= peer.applied.index, "a snapshot never moves the applied index back");
-    // A new small replica is cheap to install again after a crash, so it waits for the next ordinary flush.
-    if peer.is_initialized() || installing.chunks > 1 {
+    // A crash before the next flush installs the snapshot again. For a new replica, that flush only frees the chunks.
+    if peer.is_initialized() {
         replicas.flushes.request();
+    } else if installing.chunks > 1 {
+        replicas.flushes.expect();
     }
     replicas.flushes.note_applied(installing.applied.bytes);
     peer.halted = None;
@@ -295,8 +297,9 @@ pub fn installed(replicas: &mut Replicas, range: RangeId, outcome: storage::Resu
 }
 
 /// Skips the families in which a span is empty. A range deletion would slow their reads down, and cost a file at the next flush.
-fn clear(engine: &dyn Engine, spans: Option<&SpanSet>) -> storage::Result<()> {
-    let Some(spans) = spans.filter(|_| !env::sabotage("keep_what_a_snapshot_replaces")) else { return Ok(()) };
+/// Returns true if it has deleted anything.
+fn clear(engine: &dyn Engine, spans: Option<&SpanSet>) -> storage::Result<bool> {
+    let Some(spans) = spans.filter(|_| !env::sabotage("keep_what_a_snapshot_replaces")) else { return Ok(false) };
     let (mut all, mut batch, snapshot) = (Batch::new(), Batch::new(), engine.snapshot());
     state::clear_data(&mut all, spans);
     for operation in all.operations() {
@@ -308,16 +311,16 @@ fn clear(engine: &dyn Engine, spans: Option<&SpanSet>) -> storage::Result<()> {
             batch.delete_range(*family, start.clone(), end.clone());
         }
     }
-    engine.write(&batch, Durability::Unlogged)
+    engine.write(&batch, Durability::Unlogged)?;
+    Ok(!batch.is_empty())
 }
 
 /// Clears the old and the new spans, and copies the chunks into place. After an interruption it is repeated from the
 /// start.
 pub fn install_chunks(shared: &Shared, installing: &Installing, old_spans: Option<&SpanSet>) -> storage::Result<()> {
     let (engine, range) = (&*shared.engine, installing.identity.descriptor.id);
-    clear(engine, old_spans)?;
-    clear(engine, Some(&installing.identity.descriptor.spans))?;
-    copy_chunks(shared, installing)?;
+    let has_deleted = clear(engine, old_spans)? | clear(engine, Some(&installing.identity.descriptor.spans))?;
+    copy_chunks(shared, installing, has_deleted)?;
     let mut batch = Batch::new();
     state::put_identity(&mut batch, &installing.identity);
     state::put_applied(&mut batch, range, &installing.applied);
@@ -329,10 +332,10 @@ pub fn install_chunks(shared: &Shared, installing: &Installing, old_spans: Optio
 }
 
 /// Chunks have the versions first and in order, so these are ingested as runs.
-fn copy_chunks(shared: &Shared, installing: &Installing) -> storage::Result<()> {
+fn copy_chunks(shared: &Shared, installing: &Installing, mut has_unflushed_deletion: bool) -> storage::Result<()> {
     let engine = &*shared.engine;
     let (range, spans) = (installing.identity.descriptor.id, &installing.identity.descriptor.spans);
-    let (mut run, mut is_flushed) = (Batch::new(), false);
+    let mut run = Batch::new();
     for number in 0..installing.chunks {
         let missing = || storage::Error::Corrupt(format!("part {number} of a snapshot of {range} is missing"));
         let chunk = state::chunk(engine, range, number)?.ok_or_else(missing)?;
@@ -345,7 +348,7 @@ fn copy_chunks(shared: &Shared, installing: &Installing) -> storage::Result<()> 
         }
         if run.bytes() >= RUN_BYTES {
             // A file cannot be ingested beside the unflushed deletion that has cleared the span.
-            if !std::mem::replace(&mut is_flushed, true) {
+            if std::mem::take(&mut has_unflushed_deletion) {
                 engine.flush()?;
             }
             shared.ingest(std::mem::take(&mut run).into())?;

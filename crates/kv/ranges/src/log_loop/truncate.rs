@@ -11,7 +11,7 @@ use std::cmp::Reverse;
 
 use env::{Knobs, probe};
 use keyspace::RangeId;
-use storage::{Batch, RaftLog};
+use storage::{Batch, Effort, RaftLog};
 
 use super::flushes::AfterFlush;
 use super::peer::Peer;
@@ -112,7 +112,8 @@ pub fn truncate_logs(replicas: &mut Replicas, batch: &mut Batch) -> storage::Res
 /// Frees the space of truncated entries and flushed deletions in the background.
 pub fn reclaim_space(replicas: &Replicas) {
     let engine = replicas.shared.engine.clone();
-    let reclaimed = replicas.shared.env.blocking(move || engine.reclaim());
+    let effort = if replicas.shared.disk_space.low().is_some() { Effort::Full } else { Effort::Proportionate };
+    let reclaimed = replicas.shared.env.blocking(move || engine.reclaim(effort));
     replicas.shared.env.spawn("reclaim space", async move {
         let _the_monitor_meets_the_error = reclaimed.await;
     });

@@ -153,7 +153,7 @@ impl Store {
         self.shared.send(Input::FreeLogs(waiter))?;
         truncated.await.map_err(|_| stopping())?;
         let engine = self.shared.engine.clone();
-        self.shared.env.blocking(move || engine.reclaim()).await.map_err(engine_error)
+        self.shared.env.blocking(move || engine.reclaim(storage::Effort::Full)).await.map_err(engine_error)
     }
 
     /// Sets the nodes whose disks are low, as reported by the leader of the system range.

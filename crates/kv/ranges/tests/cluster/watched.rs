@@ -7,7 +7,7 @@ use bytes::Bytes;
 use env::sync::Mutex;
 use kv_cluster::host::MAY_BLOCK;
 use storage::{
-    Batch, Durability, Engine, Family, FreeSpace, LogEntry, LogState, LogStore, MemoryEngine, Pressure, Result,
+    Batch, Durability, Effort, Engine, Family, FreeSpace, LogEntry, LogState, LogStore, MemoryEngine, Pressure, Result,
     SUFFIX_LEN, Snapshot, SortedBatch, Stats,
 };
 
@@ -72,8 +72,8 @@ impl Engine for WatchedEngine {
         self.record("flush").flush()
     }
 
-    fn reclaim(&self) -> Result<()> {
-        self.record("reclaim").reclaim()
+    fn reclaim(&self, effort: Effort) -> Result<()> {
+        self.record("reclaim").reclaim(effort)
     }
 
     fn health(&self) -> Result<()> {

@@ -36,7 +36,7 @@ pub use self::reader::LeafReader;
 use self::rows::RowCache;
 use self::spans::SpanCache;
 use crate::{
-    Batch, DiskUsage, Durability, Engine, Family, FreeSpace, LogStore, Pressure, Result, SUFFIX_LEN, Snapshot,
+    Batch, DiskUsage, Durability, Effort, Engine, Family, FreeSpace, LogStore, Pressure, Result, SUFFIX_LEN, Snapshot,
     SortedBatch, Stats,
 };
 
@@ -266,8 +266,8 @@ impl Engine for CachedEngine {
         self.engine.compact(start, end);
     }
 
-    fn reclaim(&self) -> Result<()> {
-        self.watch(self.engine.reclaim())
+    fn reclaim(&self, effort: Effort) -> Result<()> {
+        self.watch(self.engine.reclaim(effort))
     }
 
     fn health(&self) -> Result<()> {

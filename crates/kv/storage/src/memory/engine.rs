@@ -11,8 +11,8 @@ use super::disk::{MemoryDisk, Origin};
 use super::versioned::Versioned;
 use crate::log::SegmentedLog;
 use crate::{
-    Batch, CacheFiles, Durability, Engine, Error, Family, FreeSpace, Iter, LogEntry, LogState, LogStore, Pressure,
-    Result, SUFFIX_LEN, Snapshot, SortedBatch, Stats,
+    Batch, CacheFiles, Durability, Effort, Engine, Error, Family, FreeSpace, Iter, LogEntry, LogState, LogStore,
+    Pressure, Result, SUFFIX_LEN, Snapshot, SortedBatch, Stats,
 };
 
 /// An engine on a [`MemoryDisk`]. Opening the disk again invalidates it, so only one works at a time.
@@ -85,7 +85,7 @@ impl Engine for MemoryEngine {
         })
     }
 
-    fn reclaim(&self) -> Result<()> {
+    fn reclaim(&self, _: Effort) -> Result<()> {
         self.inner.change(|inner| inner.log.purge())
     }
 

@@ -26,7 +26,7 @@ use super::snapshot::RocksSnapshot;
 use crate::error::WHAT_TO_DO;
 use crate::log::{Position, SegmentedLog};
 use crate::{
-    Batch, CacheFiles, DiskUsage, Durability, Engine, Error, Family, FreeSpace, LogEntry, LogState, LogStore,
+    Batch, CacheFiles, DiskUsage, Durability, Effort, Engine, Error, Family, FreeSpace, LogEntry, LogState, LogStore,
     Operation, Pressure, Result, SUFFIX_LEN, Snapshot, SortedBatch, Stats,
 };
 
@@ -163,7 +163,7 @@ impl Engine for RocksEngine {
         Ok(())
     }
 
-    fn reclaim(&self) -> Result<()> {
+    fn reclaim(&self, effort: Effort) -> Result<()> {
         let inner = &self.inner;
         inner.poison.check()?;
         // A damaged entry cannot be moved, so the log would grow without end.
@@ -171,7 +171,7 @@ impl Engine for RocksEngine {
             Error::Corrupt(what) => inner.poison.end(Error::Disk(format!("{what}. {WHAT_TO_DO}"))),
             other => inner.poison.end(other),
         })?;
-        inner.compact_deleted_spans();
+        inner.compact_deleted_spans(effort);
         inner.join_small_files(SMALL_FILES_MAX);
         Ok(())
     }

@@ -12,8 +12,8 @@ use keyspace::Span;
 use super::{SIZES, key, put, scan, seek, version, write};
 use crate::cache::{CachedEngine, Found};
 use crate::{
-    Batch, Durability, Engine, Family, LogStore, MemoryDisk, MemoryEngine, Pressure, Result, SUFFIX_LEN, Snapshot,
-    Stats,
+    Batch, Durability, Effort, Engine, Family, LogStore, MemoryDisk, MemoryEngine, Pressure, Result, SUFFIX_LEN,
+    Snapshot, Stats,
 };
 
 const WRITES: u64 = 120;
@@ -54,8 +54,8 @@ impl Engine for Yielding {
         self.0.flush()
     }
 
-    fn reclaim(&self) -> Result<()> {
-        self.0.reclaim()
+    fn reclaim(&self, effort: Effort) -> Result<()> {
+        self.0.reclaim(effort)
     }
 
     fn health(&self) -> Result<()> {
