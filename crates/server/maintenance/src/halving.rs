@@ -5,6 +5,7 @@
 
 use std::collections::VecDeque;
 
+use env::probe;
 use keyspace::{Key, RANGE_SPANS_MAX, SPLIT_KEY_BYTES_MAX, Span, SpanSet, index_prefix, row_boundary};
 
 use super::layout::{Layout, Position};
@@ -15,6 +16,8 @@ const HALF_MAX_PERCENT: u64 = 70;
 const SIDE_MAX_PERCENT: u64 = 90;
 /// The fewest samples that a split for load needs.
 const LOAD_SAMPLES_MIN: usize = 32;
+/// The fewest samples for each part of a load.
+const PART_SAMPLES_MIN: usize = 12;
 /// The most splits that follow from one measurement. Each part then has about eight samples.
 const SPLITS_MAX: usize = 31;
 
@@ -46,6 +49,8 @@ struct Sides {
     /// In order, each with the total weight up to and including it.
     starts: Vec<(Position, u64)>,
     ends: Vec<(Position, u64)>,
+    /// The wanted weights of the lower and the upper side.
+    ratio: (u64, u64),
 }
 
 impl Sides {
@@ -60,21 +65,19 @@ impl Sides {
             }
             bounds
         };
-        Sides { starts: summed(|sample| &sample.start), ends: summed(|sample| &sample.end) }
-    }
-
-    fn of_load(layout: &Layout, spans: &[Span]) -> Sides {
-        Sides::new(&Vec::from_iter(spans.iter().map(|span| Sample::new(layout, span, 1))))
+        Sides { starts: summed(|sample| &sample.start), ends: summed(|sample| &sample.end), ratio: (1, 1) }
     }
 
     fn total(&self) -> u64 {
         sum(&self.starts)
     }
 
+    /// The weight of the side that exceeds its part of the ratio most, scaled so that a perfect cut yields half of the total.
     fn heavier_side(&self, cut: &Position) -> u64 {
         let before = sum(&self.starts[..self.starts.partition_point(|(start, _)| start < cut)]);
         let after = self.total() - sum(&self.ends[..self.ends.partition_point(|(end, _)| end <= cut)]);
-        before.max(after)
+        let (lower, upper) = self.ratio;
+        (before * (lower + upper) / (2 * lower)).max(after * (lower + upper) / (2 * upper))
     }
 
     fn is_within(&self, cut: &Position, percent: u64) -> bool {
@@ -86,6 +89,16 @@ impl Sides {
         let cuts = self.starts.iter().zip(self.starts.iter().skip(1)).filter_map(|((a, _), (b, _))| cut_between(a, b));
         let usable = cuts.filter(|(own, cut)| *own <= level && cut.label().len() <= SPLIT_KEY_BYTES_MAX);
         usable.map(|(_, cut)| cut).min_by_key(|cut| self.heavier_side(cut)).filter(|cut| self.is_within(cut, percent))
+    }
+
+    /// The cut for a load. There is none if the load is on one key or consists of full scans, because both sides would stay as
+    /// busy.
+    fn best_for_load(&self) -> Option<Position> {
+        self.best(Level::Table, HALF_MAX_PERCENT).or_else(|| self.best(Level::Value, HALF_MAX_PERCENT)).or_else(|| {
+            // A busy value is first separated from the others that have load.
+            let within = self.best(Level::Row, HALF_MAX_PERCENT)?;
+            Some(self.best(Level::Value, SIDE_MAX_PERCENT).unwrap_or(within))
+        })
     }
 }
 
@@ -145,23 +158,41 @@ pub fn by_size<'r>(
     splits
 }
 
-/// The cut that halves a load. There is none if the load is on one key or consists of full scans, because both sides would stay
-/// as busy.
-pub fn by_load(layout: &Layout, samples: &[Span]) -> Option<Position> {
-    if samples.len() < LOAD_SAMPLES_MIN {
-        return None;
+/// The cuts that divide a load into at most so many equal parts, in order. `samples` are drawn in proportion to their cost, and
+/// `latest` are the most recent ones.
+pub fn by_load(layout: &Layout, samples: &[Span], latest: &[Span], parts: usize) -> Vec<Position> {
+    let placed = |spans: &[Span]| Vec::from_iter(spans.iter().map(|span| Sample::new(layout, span, 1)));
+    let mut cuts = Vec::new();
+    if samples.len() >= LOAD_SAMPLES_MIN {
+        let (samples, latest) = (placed(samples), Sides::new(&placed(latest)));
+        let Some(middle) = Sides::new(&samples).best_for_load() else { return cuts };
+        // With increasing keys, all future load would be on one side.
+        if latest.is_within(&middle, SIDE_MAX_PERCENT) {
+            let parts = parts.min(samples.len() / PART_SAMPLES_MIN).min(SPLITS_MAX + 1);
+            divide(samples, parts, &mut cuts);
+        } else {
+            probe!("load_split_skipped_for_sequential_keys");
+        }
     }
-    let sides = Sides::of_load(layout, samples);
-    sides.best(Level::Table, HALF_MAX_PERCENT).or_else(|| sides.best(Level::Value, HALF_MAX_PERCENT)).or_else(|| {
-        // A busy value is first separated from the others that have load.
-        let within = sides.best(Level::Row, HALF_MAX_PERCENT)?;
-        Some(sides.best(Level::Value, SIDE_MAX_PERCENT).unwrap_or(within))
-    })
+    cuts
 }
 
-/// True if both sides of the cut have a real share of these samples.
-pub fn divides(layout: &Layout, samples: &[Span], cut: &Position) -> bool {
-    Sides::of_load(layout, samples).is_within(cut, SIDE_MAX_PERCENT)
+fn divide(samples: Vec<Sample>, parts: usize, cuts: &mut Vec<Position>) {
+    if parts < 2 {
+        return;
+    }
+    let halves = Sides::new(&samples);
+    let uneven =
+        || Sides { ratio: (parts as u64 / 2, parts.div_ceil(2) as u64), ..Sides::new(&samples) }.best_for_load();
+    let uneven = (parts % 2 == 1).then(uneven).flatten().filter(|cut| halves.is_within(cut, SIDE_MAX_PERCENT));
+    let Some(cut) = uneven.or_else(|| halves.best_for_load()) else { return };
+    // A cut between tables or values may be far from the wanted one, so each side gets the parts that its samples call for.
+    let count = samples.len();
+    let (before, after): (Vec<_>, Vec<_>) = samples.into_iter().partition(|sample| sample.start < cut);
+    let lower = ((parts * before.len() + count / 2) / count).clamp(1, parts - 1);
+    divide(before, lower, cuts);
+    cuts.push(cut);
+    divide(after, parts - lower, cuts);
 }
 
 #[cfg(test)]
@@ -182,7 +213,19 @@ mod tests {
 
     fn load_cut(keys: &[Key]) -> Option<Key> {
         let samples: Vec<Span> = keys.iter().cycle().take(keys.len() * 32).cloned().map(Span::point).collect();
-        by_load(&layout(), &samples).map(|cut| cut.label())
+        by_load(&layout(), &samples, &samples, 2).pop().map(|cut| cut.label())
+    }
+
+    #[test]
+    fn a_load_is_divided_into_equal_parts_at_once() {
+        let tenants: Vec<i64> = (0..18).collect();
+        let samples: Vec<Span> = rows(&[1001, 1003], &tenants).into_iter().map(Span::point).collect();
+        let cuts = |samples: &[Span], parts| {
+            Vec::from_iter(by_load(&layout(), samples, samples, parts).iter().map(Position::label))
+        };
+        assert_eq!(cuts(&samples, 3), [6, 12].map(|tenant| key(1001, &[tenant])));
+        assert_eq!(cuts(&samples, 9), [2, 4, 6, 8, 10, 12, 14, 16].map(|tenant| key(1001, &[tenant])));
+        assert_eq!(cuts(&samples[..40], 9).len(), 2, "few samples yield few parts");
     }
 
     #[test]
@@ -226,9 +269,10 @@ mod tests {
         assert_eq!(cut(&["a", "m", "m", "z"]), None, "three quarters would stay together");
         let (layout, scan) = (layout(), |values: &[i64]| Span::prefix(key(1003, values)));
         let of_tenants: Vec<Span> = (0..40).map(|number| scan(&[number % 2])).collect();
-        let between = by_load(&layout, &of_tenants).unwrap();
-        assert_eq!(between.label(), key(1001, &[1]));
-        assert!(!divides(&layout, &[scan(&[1])], &between), "all of it is on one side");
-        assert_eq!(by_load(&layout, &[of_tenants, vec![scan(&[]); 60]].concat()), None, "full scans are not halved");
+        let between = by_load(&layout, &of_tenants, &of_tenants, 2);
+        assert_eq!(Vec::from_iter(between.iter().map(Position::label)), [key(1001, &[1])]);
+        assert_eq!(by_load(&layout, &of_tenants, &[scan(&[1])], 2), [], "all recent load is on one side");
+        let with_scans = [of_tenants, vec![scan(&[]); 60]].concat();
+        assert_eq!(by_load(&layout, &with_scans, &with_scans, 2), [], "full scans are not halved");
     }
 }

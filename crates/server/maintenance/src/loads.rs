@@ -142,12 +142,12 @@ impl Loads {
         let cuts = match split.cuts.is_empty() {
             true => {
                 let (samples, latest) = split.spans();
-                Vec::from_iter(Splitter::halving_cut(layout, &samples, &latest))
+                Splitter::even_cuts(layout, &samples, &latest, split.parts())
             }
             false => split.cuts.clone(),
         };
         let logs: BTreeSet<_> = split.written().filter_map(|key| layout.slices_at(key)).collect();
-        let accept = |half: &SpanSet| split.gains(half, |key| layout.follows_other_writes(key));
+        let accept = |parts: &[SpanSet]| split.gains(parts, |key| layout.follows_other_writes(key));
         if !self
             .splitter
             .split_for_load(range, layout, LoadSplit { cuts, logs, why: split.why(), accept: &accept })

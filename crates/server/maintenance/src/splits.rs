@@ -41,8 +41,8 @@ pub struct LoadSplit<'s> {
     /// The tables without a key that the range's transactions write.
     pub logs: BTreeSet<Slices>,
     pub why: String,
-    /// It may reject a cut, given the keys of one side.
-    pub accept: &'s (dyn Fn(&SpanSet) -> bool + Sync),
+    /// It may reject a cut, given the keys that the earlier cuts and this one give away.
+    pub accept: &'s (dyn Fn(&[SpanSet]) -> bool + Sync),
 }
 
 #[derive(Clone, Copy, Default)]
@@ -127,15 +127,9 @@ impl Splitter {
         self.layouts.current().await
     }
 
-    /// The cut that halves a load. `samples` are drawn in proportion to their cost, and `latest` are the most recent ones.
-    pub fn halving_cut(layout: &Layout, samples: &[Span], latest: &[Span]) -> Option<Position> {
-        let cut = halving::by_load(layout, &without_keyless(layout, samples))?;
-        // With increasing keys, all future load would be on one side.
-        if !halving::divides(layout, &without_keyless(layout, latest), &cut) {
-            probe!("load_split_skipped_for_sequential_keys");
-            return None;
-        }
-        Some(cut)
+    /// See [`halving::by_load`].
+    pub fn even_cuts(layout: &Layout, samples: &[Span], latest: &[Span], parts: usize) -> Vec<Position> {
+        halving::by_load(layout, &without_keyless(layout, samples), &without_keyless(layout, latest), parts)
     }
 
     /// Returns false if it has made none of the cuts. The middle one comes first, so that slices are shared evenly.
@@ -152,19 +146,23 @@ impl Splitter {
         if cuts.is_empty() || self.awaits_descriptor(range.id, layout).await? {
             return Ok(false);
         }
-        let (mut parts, mut is_split) = (VecDeque::from([(range.spans.clone(), &cuts[..])]), false);
+        let (mut parts, mut given) = (VecDeque::from([(range.spans.clone(), &cuts[..])]), Vec::new());
         while let Some((spans, cuts)) = parts.pop_front() {
             let (before, [cut, after @ ..]) = cuts.split_at(cuts.len() / 2) else { continue };
-            let Some(upper) = halving::upper_side(layout, cut, &spans).filter(|upper| accept(upper)) else { continue };
+            let Some(upper) = halving::upper_side(layout, cut, &spans) else { continue };
+            let with_this = [&given[..], std::slice::from_ref(&upper)].concat();
+            if !accept(&with_this) {
+                continue;
+            }
             let upper = logs.iter().fold(upper, |upper, slices| slices::share(*slices, &spans, upper));
             if !self.split(range.id, cut, upper.clone(), why.clone()).await {
                 break;
             }
             probe!("split_by_load");
-            is_split = true;
+            given = with_this;
             parts.extend([(spans.difference(&upper), before), (upper, after)]);
         }
-        Ok(is_split)
+        Ok(!given.is_empty())
     }
 
     /// Moves a cut at a requested key, which need not be a row boundary, to the next row. `None` if that belongs elsewhere.

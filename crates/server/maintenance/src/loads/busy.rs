@@ -4,6 +4,9 @@
 //! its leader's own node, where both halves would be led. A split also adds work: a transaction that writes to both halves needs
 //! intents, a node with both halves batches its entries less well, and a half that leaves the oracle's node needs remote timestamps.
 //! It is refused if that would use up the gain.
+//!
+//! A range that causes the work of several nodes is divided for all of them at once, so that no part is copied and then split
+//! again. The smaller a range, the longer its node must stay overloaded first, because placement may relieve the node by moves.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -19,10 +22,15 @@ use crate::layout::{Layout, Position};
 /// The seconds of samples that a split needs, and the most that it uses.
 const WINDOWS_MIN: usize = 3;
 const WINDOWS_MAX: usize = 5;
+/// How long an overload must last, as a multiple of `Knobs::range_load_seconds`. It is divided by the count of nodes that the range
+/// could keep busy.
+const PATIENCE: usize = 3;
 /// The multiple of the mean after a split that a node must exceed, if all nodes keep a replica of both halves.
 const OVERLOAD_WITHOUT_SPARE_NODES: f64 = 1.15;
 /// The share by which the work of replication grows on a node that keeps both halves.
 const BATCHING_LOSS: f64 = 0.5;
+/// The share by which commits across the cuts may raise the work of leading a range.
+const ADDED_WORK_MAX: f64 = 1.0 / 3.0;
 /// The fewest samples that show a pattern.
 const EVIDENCE_MIN: usize = 16;
 
@@ -54,13 +62,15 @@ pub struct Busy {
     windows: VecDeque<(Window, Duration)>,
     circumstances: Option<Circumstances>,
     seconds_above_keys_max: usize,
+    /// For how long the range has been a large part of an overloaded node.
+    seconds_overloaded: usize,
     ascending: Option<Key>,
 }
 
 /// A split that is wanted, with the windows that it is judged by.
 pub struct Split {
     reason: Reason,
-    /// The cuts between the parts of different gateways. Without any, the range is halved.
+    /// The cuts between the parts of different gateways. Without any, the load is divided evenly.
     pub cuts: Vec<Position>,
     windows: VecDeque<(Window, Duration)>,
     circumstances: Circumstances,
@@ -98,6 +108,13 @@ impl Rates {
         self.leader + self.remote
     }
 
+    /// The count of nodes whose mean load the range causes, as `placement` adds it up.
+    fn nodes_kept_busy(&self, voters: usize, share: NodeShare) -> f64 {
+        let replication = voters.saturating_sub(1) as f64 * self.follower;
+        let total = self.leader + replication + self.local + 3.0 * self.remote + 2.0 * self.timestamps;
+        (total / share.mean.max(1) as f64).min(share.nodes as f64)
+    }
+
     fn overloads(&self, share: NodeShare) -> bool {
         share.load as f64 > knobs::SPLIT_OVERLOAD.get() * share.mean as f64
             && self.leading() >= knobs::SPLIT_LOAD_SHARE.get() * share.load as f64
@@ -125,6 +142,8 @@ impl Busy {
             return;
         }
         self.seconds_above_keys_max = if has_many_keys { self.seconds_above_keys_max + 1 } else { 0 };
+        let overloads = circumstances.share.is_some_and(|share| rates.overloads(share));
+        self.seconds_overloaded = if overloads { self.seconds_overloaded + 1 } else { 0 };
         self.circumstances = Some(circumstances);
         self.windows.push_back(latest);
         if self.windows.len() > WINDOWS_MAX {
@@ -142,10 +161,14 @@ impl Busy {
         let circumstances = self.circumstances.filter(|_| self.is_due())?;
         let order = GatewayOrder::new(layout, self.windows.iter().map(|(window, _)| window));
         let rates = Rates::of(self.windows.iter(), circumstances.node);
+        let has_waited = |share| {
+            let nodes = rates.nodes_kept_busy(circumstances.voters, share).round() as usize;
+            self.seconds_overloaded * nodes.max(1) >= PATIENCE * circumstances.seconds
+        };
         let reason = match circumstances.share {
             _ if self.seconds_above_keys_max >= circumstances.seconds => Reason::Keys,
             Some(share) if rates.has_many_hops(share) && order.is_divided() => Reason::Gateways,
-            Some(share) if rates.overloads(share) => Reason::Overload(share),
+            Some(share) if rates.overloads(share) && has_waited(share) => Reason::Overload(share),
             _ => {
                 self.ascending = None;
                 return None;
@@ -169,6 +192,13 @@ impl Busy {
 impl Split {
     fn rates(&self) -> Rates {
         Rates::of(self.windows.iter(), self.circumstances.node)
+    }
+
+    /// The count of parts for an even division.
+    pub fn parts(&self) -> usize {
+        let Reason::Overload(share) = self.reason else { return 2 };
+        let nodes = self.rates().nodes_kept_busy(self.circumstances.voters, share);
+        ((knobs::SPLIT_PARTS_PER_NODE.get() * nodes).round() as usize).max(2)
     }
 
     pub fn why(&self) -> String {
@@ -198,13 +228,13 @@ impl Split {
         samples.filter_map(|sample| sample.commit.as_deref()).flat_map(|commit| &commit.keys)
     }
 
-    /// True if it pays to separate `half` from the range's other keys. A key that `follows` will be written on the side of its
-    /// transaction's other keys.
-    pub fn gains(&self, half: &SpanSet, follows: impl Fn(&Key) -> bool) -> bool {
+    /// True if it pays to separate each of `parts` from the range's other keys. A key that `follows` will be written on the side of
+    /// its transaction's other keys.
+    pub fn gains(&self, parts: &[SpanSet], follows: impl Fn(&Key) -> bool) -> bool {
         let (rates, Circumstances { is_oracle, voters, .. }) = (self.rates(), self.circumstances);
         let (mut at_leaders, mut in_all) = (0.0, 0.0);
         for sample in self.windows.iter().flat_map(|(window, _)| &window.samples) {
-            let commits = added_commits(sample, half, &follows) / seconds(self.windows.iter());
+            let commits = added_commits(sample, parts, &follows) / seconds(self.windows.iter());
             let at_leader = (sample.cost.leader + sample.cost.hop) as f64;
             at_leaders += commits * at_leader;
             in_all += commits * (at_leader + (voters - 1) as f64 * sample.cost.follower as f64);
@@ -221,7 +251,7 @@ impl Split {
                 };
                 let timestamps = if is_oracle { 2.0 * rates.timestamps } else { 0.0 };
                 let mean = share.mean as f64 + (in_all + batching + timestamps) / share.nodes as f64;
-                at_leaders < rates.leading() / 2.0 && overload * mean < share.load as f64
+                at_leaders < ADDED_WORK_MAX * rates.leading() && overload * mean < share.load as f64
             }
         }
     }
@@ -229,10 +259,11 @@ impl Split {
 
 /// The work that a split adds to a sample's commits, as a count of such commits. A commit in one range becomes two prewrites,
 /// each half as costly again, and a prewrite becomes two.
-fn added_commits(sample: &Sample, half: &SpanSet, follows: impl Fn(&Key) -> bool) -> f64 {
+fn added_commits(sample: &Sample, parts: &[SpanSet], follows: impl Fn(&Key) -> bool) -> f64 {
     let Some(commit) = &sample.commit else { return 0.0 };
-    let sides = || commit.keys.iter().filter(|key| !follows(key)).map(|key| half.contains(key));
-    match (sides().any(|inside| inside) && sides().any(|inside| !inside), &commit.anchor) {
+    let keys = || commit.keys.iter().filter(|key| !follows(key));
+    let divides = |part: &SpanSet| keys().any(|key| part.contains(key)) && keys().any(|key| !part.contains(key));
+    match (parts.iter().any(divides), &commit.anchor) {
         (false, _) => 0.0,
         (true, Some(_)) => sample.requests(),
         (true, None) => 2.0 * sample.requests(),
@@ -320,7 +351,7 @@ mod tests {
             let share = Some(NodeShare { load: leader + hops, mean, nodes });
             let voters = if nodes < 3 { 1 } else { 3 };
             let circumstances =
-                Circumstances { node: NodeId(1), is_oracle: true, voters, share, keys_max: 100_000, seconds: 10 };
+                Circumstances { node: NodeId(1), is_oracle: true, voters, share, keys_max: 100_000, seconds: 3 };
             assert!(busy.take_split(&Layout::default()).is_none());
             busy.observe(Window { work, samples }, Duration::from_secs(1), circumstances);
         }
@@ -329,7 +360,7 @@ mod tests {
 
     fn is_split(nodes: u64, commit: impl Fn(u64) -> (u64, Vec<u64>)) -> bool {
         let (half, follows) = (Span::new(key(0), key(500)).into(), |it: &Key| *it == key(KEYLESS));
-        observe(nodes, commit).take_split(&Layout::default()).is_some_and(|split| split.gains(&half, follows))
+        observe(nodes, commit).take_split(&Layout::default()).is_some_and(|split| split.gains(&[half], follows))
     }
 
     #[test]
@@ -345,12 +376,49 @@ mod tests {
     }
 
     #[test]
+    fn the_commits_across_all_cuts_count_together() {
+        // Every fourth commit also writes a distant key.
+        let keys = |number: u64| {
+            vec![scattered(number), (scattered(number) + u64::from(number.is_multiple_of(4)) * 150) % 1000]
+        };
+        let mut busy = observe(9, |number| (1 + number % 9, keys(number)));
+        let split = busy.take_split(&Layout::default()).expect("the node is overloaded");
+        let parts = Vec::from_iter((1..10).map(|tenth| SpanSet::from(Span::new(key(100 * tenth), key(1000)))));
+        assert!(parts.chunks(1).all(|part| split.gains(part, |_| false)));
+        assert!(!split.gains(&parts, |_| false));
+    }
+
+    #[test]
+    fn a_range_is_divided_for_all_the_nodes_that_it_could_keep_busy() {
+        let parts = |nodes: u64| {
+            let mut busy = observe(nodes, |number| (1 + number % nodes, vec![scattered(number)]));
+            busy.take_split(&Layout::default()).expect("the node is overloaded").parts() as f64
+        };
+        assert_eq!([5, 9].map(parts), [5.0, 9.0].map(|nodes| nodes * knobs::SPLIT_PARTS_PER_NODE.get()));
+    }
+
+    #[test]
+    fn a_range_that_fits_on_a_node_is_split_only_after_a_lasting_overload() {
+        let mut busy = observe(9, |number| (2, vec![scattered(number)]));
+        let (window, length) = busy.windows[0].clone();
+        let circumstances = busy.circumstances.expect("the range is a candidate");
+        let mean = 9 * circumstances.share.expect("the node has a share").mean;
+        let share = Some(NodeShare { load: mean * 5 / 4, mean, nodes: 9 });
+        busy = Busy::default();
+        let is_split_after_a_second = |_: &usize| {
+            busy.observe(window.clone(), length, Circumstances { share, ..circumstances });
+            busy.take_split(&Layout::default()).is_some()
+        };
+        assert_eq!((1..100).find(is_split_after_a_second), Some(PATIENCE * circumstances.seconds));
+    }
+
+    #[test]
     fn three_nodes_split_for_scans_but_not_for_point_reads() {
         let is_split = |(nodes, leader): (u64, u64)| {
             let read = Cost { leader, follower: 0, hop: HOP, keys: 1 };
             let mut busy = observe_costing(read, nodes, |number| (1 + number % nodes, vec![scattered(number)]));
             let half = Span::new(key(0), key(500)).into();
-            busy.take_split(&Layout::default()).is_some_and(|split| split.gains(&half, |_| false))
+            busy.take_split(&Layout::default()).is_some_and(|split| split.gains(&[half], |_| false))
         };
         assert_eq!([(3, 10), (3, 1_000), (5, 10)].map(is_split), [false, true, true]);
     }
