@@ -447,7 +447,11 @@ impl NodeModel<'_> {
         if !is_whole || learners.is_empty() || self.situation.manual_moves.contains_key(&entry.descriptor.id) {
             return None;
         }
-        let learner = *ready.first()?;
+        let Some(&learner) = ready.first() else {
+            let is_inherited = self.is_inherited(entry, &voters, learners[0].node);
+            return is_inherited
+                .then(|| (Action::remove(vec![learners[0]]), format!("{leader} is too busy to copy it")));
+        };
         let (leaves, after) = self.leaver(entry, &voters, learner.node)?;
         let is_close = |voter: &ReplicaDescriptor| voter.node == leader || entry.caught_up.contains(&voter.replica);
         if !voters.iter().all(|voter| voter.replica == leaves.replica || is_close(voter)) {

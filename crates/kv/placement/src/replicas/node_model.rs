@@ -42,8 +42,9 @@ pub(super) struct NodeState {
     pub replicas: usize,
     pub bytes: u64,
     pub leaders: usize,
-    /// The weight of the learners that have not caught up.
+    /// The weight and the size of the learners that have not caught up.
     pub arriving: usize,
+    pub arriving_bytes: u64,
 }
 
 impl NodeState {
@@ -81,6 +82,7 @@ impl<'a> NodeModel<'a> {
                 bytes: 0,
                 leaders: 0,
                 arriving: 0,
+                arriving_bytes: 0,
             };
             (node.node, state)
         };
@@ -111,6 +113,7 @@ impl<'a> NodeModel<'a> {
                 state.bytes += entry.size_bytes;
                 let arrives = replica.role == ReplicaRole::Learner && !entry.caught_up.contains(&replica.replica);
                 state.arriving += usize::from(arrives) * self.situation.limits.weight(entry);
+                state.arriving_bytes += u64::from(arrives) * entry.size_bytes;
             }
             if let Some(state) = entry.leader.and_then(|(_, node)| self.node_states.get_mut(&node)) {
                 state.leaders += 1;

@@ -237,6 +237,32 @@ impl<'a> NodeModel<'a> {
         by_number || from.bytes as f64 - to.bytes as f64 >= (knobs::SPREAD_TOLERANCE.get() * bytes_mean).max(bytes_min)
     }
 
+    /// True if two nodes differ so much in size that disk space goes before the load.
+    fn is_urgent(&self, from_bytes: u64, to_bytes: u64) -> bool {
+        from_bytes as f64 - to_bytes as f64 >= (URGENT_GAP * self.means().1).max(URGENT_GAP_BYTES_MIN)
+    }
+
+    /// The leader reads and sends the copy, and stays until that is done. So an overloaded one copies only to shed load.
+    fn has_overloaded_leader(&self, entry: &Entry) -> bool {
+        self.live_leader(entry).is_some_and(|leader| self.loads.is_overloaded(leader))
+    }
+
+    /// True if a learner that has not caught up is of no use to a range that was just split for its load. All parts have inherited
+    /// it, and would be copied to one node before their leaders could spread.
+    pub(super) fn is_inherited(&self, entry: &Entry, voters: &[ReplicaDescriptor], learner: NodeId) -> bool {
+        let range = entry.descriptor.id;
+        let is_new = self.loads.of_range(range).is_some_and(|load| load.observed < knobs::OBSERVED_FULLY.get());
+        // The size without the arrivals is the one for which an urgent move would begin again.
+        let stored =
+            |node| self.node_states.get(&node).map_or(0, |state| state.bytes.saturating_sub(state.arriving_bytes));
+        let is_urgent = || voters.iter().any(|voter| self.is_urgent(stored(voter.node), stored(learner)));
+        let is_better_placed = || {
+            let before = self.topology.penalty(range, voters.iter().map(|voter| voter.node));
+            self.leaver(entry, voters, learner).is_some_and(|(_, after)| after < before)
+        };
+        is_new && self.loads.is_heavy(range) && self.has_overloaded_leader(entry) && !is_urgent() && !is_better_placed()
+    }
+
     /// Such a node gets replicas even if the load is too small to call for that.
     fn is_nearly_empty(&self, node: &NodeState) -> bool {
         (node.replicas as f64) < self.means().0 / 2.0
@@ -269,9 +295,7 @@ impl<'a> NodeModel<'a> {
             if hopeless.contains(&(from, to)) {
                 continue;
             }
-            let (_, bytes_mean) = self.means();
-            let gap = from_state.bytes as f64 - to_state.bytes as f64;
-            let is_urgent = gap >= (URGENT_GAP * bytes_mean).max(URGENT_GAP_BYTES_MIN);
+            let is_urgent = self.is_urgent(from_state.bytes, to_state.bytes);
             if !is_urgent && self.loads.is_adapting(from) {
                 continue;
             }
@@ -279,6 +303,7 @@ impl<'a> NodeModel<'a> {
             let candidates = by_node.get(&from).into_iter().flatten().copied();
             let candidates = candidates
                 .filter(|entry| !busy.contains(&entry.descriptor.id) && !has_replica(entry, to))
+                .filter(|entry| is_urgent || !self.has_overloaded_leader(entry))
                 .filter(|entry| takes_heavy || !self.loads.is_heavy(entry.descriptor.id))
                 .map(|entry| (entry, self.gain(&from_state, &to_state, entry.size_bytes)))
                 .filter(|(entry, gain)| *gain > 0.0 && self.lies_no_worse(entry, from, to));

@@ -7,8 +7,8 @@ use keyspace::{NodeId, RangeId, SYSTEM_RANGE};
 use rpc::load::HOP;
 
 use super::{Cluster, MIB, settle_quietly};
-use crate::Load;
 use crate::replicas::node_loads;
+use crate::{Action, Decision, Load};
 
 /// The load of small updates, of which these gateways send equal parts.
 fn updates(per_second: f64, gateways: impl IntoIterator<Item = u64>) -> Load {
@@ -39,6 +39,13 @@ impl Cluster {
         let mut cluster = Cluster::empty(nodes);
         (0..=ranges).for_each(|_| cluster.add_range(&[1, 2, 3], MIB));
         cluster
+    }
+
+    fn settle_system_range(&mut self) {
+        while let Some(decision) = self.plan().into_iter().find(|decision| decision.range == SYSTEM_RANGE) {
+            self.carry_out(&decision);
+            self.report_all();
+        }
     }
 
     fn load_all(&mut self, load: impl Fn(u64) -> Load) {
@@ -246,6 +253,36 @@ fn the_halves_of_a_busy_range_wait_for_their_measurements_unless_disks_fill_up()
             .rates
             .insert(RangeId(2), Load { observed: Duration::ZERO, led_for: Duration::ZERO, ..updates(1_000.0, 1..=5) });
         assert_eq!(!cluster.plan().is_empty(), has_moves, "{bytes} bytes");
+    }
+}
+
+#[test]
+fn an_overloaded_leader_copies_nothing_for_the_count() {
+    let mut cluster = Cluster::after_splits(9, 12);
+    let copies = |cluster: &Cluster| {
+        let plan = cluster.plan().into_iter().filter(|decision| decision.range != SYSTEM_RANGE);
+        plan.filter(|decision| matches!(decision.action, Action::AddLearner { .. })).count()
+    };
+    cluster.settle_system_range();
+    assert!(copies(&cluster) > 0);
+    cluster.rates.insert(RangeId(2), updates(1_000.0, 1..=9));
+    assert_eq!(copies(&cluster), 0);
+}
+
+#[test]
+fn the_parts_of_a_busy_range_drop_the_learner_that_they_have_inherited() {
+    for (observed, removals) in [(3, 12), (60, 0)] {
+        let mut cluster = Cluster::after_splits(9, 12);
+        cluster.settle_system_range();
+        let observed = Duration::from_secs(observed);
+        cluster.load_all(|_| Load { observed, led_for: observed, ..updates(100.0, 1..=9) });
+        for range in (2..=13).map(RangeId) {
+            let action = Action::AddLearner { node: NodeId(9) };
+            cluster.carry_out(&Decision { range, leader: NodeId(1), action, why: String::new() });
+            cluster.report_caught_up(range, |replica| replica.node != NodeId(9));
+        }
+        let plan = cluster.plan();
+        assert_eq!(plan.iter().filter(|it| it.why == "n1 is too busy to copy it").count(), removals, "{plan:?}");
     }
 }
 
