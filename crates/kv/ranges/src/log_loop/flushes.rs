@@ -3,7 +3,7 @@
 //! The raft log is the write-ahead log of the applied state. So a log is truncated, and the log of a removed replica is
 //! erased, only after a flush that began later. A flush writes a file for each column family, and every few flushes cause a
 //! compaction. So snapshots share flushes, and cause at most two per second. What only frees space waits for a flush that has another
-//! reason, up to [`PATIENCE_TICKS`].
+//! reason, up to [`DELAY_TICKS_MAX`].
 
 use std::collections::BTreeSet;
 
@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 /// The minimum count of ticks between the start of a flush and that of a requested one.
 const INTERVAL_TICKS: u64 = 5;
 /// How long an expected flush may be put off: half a minute.
-const PATIENCE_TICKS: u64 = 300;
+const DELAY_TICKS_MAX: u64 = 300;
 /// On a disk that fills up, the unflushed writes stay below this fraction of the free space, down to [`BYTES_MIN`]. So their
 /// flush fits, and their log does not take the rest.
 const FREE_SPACE_DIVISOR: u64 = 4;
@@ -39,7 +39,7 @@ pub struct Flushes {
     bytes_max: Option<u64>,
     was_low: bool,
     not_before_tick: u64,
-    /// The work of the next flush. Nobody waits for it unless it `is_requested`.
+    /// The work of the next flush. No caller waits for it unless it `is_requested`.
     next: Option<AfterFlush>,
     is_requested: bool,
     /// The tick at which `next` was first seen.
@@ -90,7 +90,7 @@ impl Flushes {
         self.expect()
     }
 
-    /// Like [`Flushes::request`], but the flush may take [`PATIENCE_TICKS`] to begin, unless the disk is low.
+    /// Like [`Flushes::request`], but the flush may take [`DELAY_TICKS_MAX`] to begin, unless the disk is low.
     pub fn expect(&mut self) -> &mut AfterFlush {
         self.is_requested |= self.was_low;
         self.next.get_or_insert_default()
@@ -115,7 +115,7 @@ impl Flushes {
 
     /// Returns true if the caller must start a flush now and call [`Flushes::finish`] when it ends.
     pub fn begin_if_due(&mut self, env: &Env, tick: u64) -> bool {
-        let is_overdue = self.next.is_some() && tick >= *self.expected_since.get_or_insert(tick) + PATIENCE_TICKS;
+        let is_overdue = self.next.is_some() && tick >= *self.expected_since.get_or_insert(tick) + DELAY_TICKS_MAX;
         let is_due = self.applied_bytes >= self.limit(env)
             || (self.is_requested || is_overdue) && tick >= self.not_before_tick
             || self.applied_bytes > 0 && buggify!(env, "flush_is_due", 0.001);

@@ -24,7 +24,7 @@ const WINDOWS_MIN: usize = 3;
 const WINDOWS_MAX: usize = 5;
 /// How long an overload must last, as a multiple of `Knobs::range_load_seconds`. It is divided by the count of nodes that the range
 /// could keep busy.
-const PATIENCE: usize = 3;
+const OVERLOAD_PERIODS: usize = 3;
 /// The multiple of the mean after a split that a node must exceed, if all nodes keep a replica of both halves.
 const OVERLOAD_WITHOUT_SPARE_NODES: f64 = 1.15;
 /// The share by which the work of replication grows on a node that keeps both halves.
@@ -163,7 +163,7 @@ impl Busy {
         let rates = Rates::of(self.windows.iter(), circumstances.node);
         let has_waited = |share| {
             let nodes = rates.nodes_kept_busy(circumstances.voters, share).round() as usize;
-            self.seconds_overloaded * nodes.max(1) >= PATIENCE * circumstances.seconds
+            self.seconds_overloaded * nodes.max(1) >= OVERLOAD_PERIODS * circumstances.seconds
         };
         let reason = match circumstances.share {
             _ if self.seconds_above_keys_max >= circumstances.seconds => Reason::Keys,
@@ -409,7 +409,7 @@ mod tests {
             busy.observe(window.clone(), length, Circumstances { share, ..circumstances });
             busy.take_split(&Layout::default()).is_some()
         };
-        assert_eq!((1..100).find(is_split_after_a_second), Some(PATIENCE * circumstances.seconds));
+        assert_eq!((1..100).find(is_split_after_a_second), Some(OVERLOAD_PERIODS * circumstances.seconds));
     }
 
     #[test]
