@@ -23,6 +23,7 @@ pub const BUGGIFIED: &[&str] = &[
     "few_keys_are_many",
     "writes_are_stalled",
     "campaigns_early",
+    "few_nodes_use_relays",
     "raft_thread_preempted",
     "proposals_are_not_merged",
     "sync_is_expected_to_be_quick",

@@ -70,7 +70,7 @@ fast_paths! {
     EmptiedSpan: "emptied span", 16;
     CatalogKeyHint: "catalog key hint", 1;
     UnreadValue: "unread value", 1;
-    ForwardedWrite: "forwarded write", 1;
+    ForwardedStatement: "forwarded statement", 1;
     // The commit of a speculation at its proxy.
     Speculation: "validated commit", 1;
     GlobalRead: "global read", 1;
@@ -127,6 +127,10 @@ pub enum FastPathMode {
     On,
     Off,
     /// On, with every threshold lowered to 1.
+    ///
+    /// A value of 12 bytes is then stored outside its row. The first request of a commit has one key instead of 512 KiB. Partial
+    /// aggregates, top-n and key filters are used even if they are not expected to reduce the rows. Shuffles keep their own setting,
+    /// `cairn.shuffle_rows`, and need scans of 500 rows. The write buffer keeps the mode in which its transaction began.
     Eager,
 }
 

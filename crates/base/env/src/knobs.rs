@@ -61,7 +61,7 @@ pub struct Knobs {
     pub election_ticks: u64,
     /// Raft ticks between two heartbeats of a leader.
     pub heartbeat_ticks: u64,
-    /// The idle raft ticks after which a replicated range sleeps, which stops its ticks and heartbeats. 0 disables
+    /// The raft ticks without a write after which a replicated range sleeps, which stops its ticks and heartbeats. 0 disables
     /// sleeping.
     pub sleep_ticks: u64,
     /// Below this much free disk space, or a sixteenth of a small disk, the node sheds leadership and takes no new

@@ -23,7 +23,9 @@ mod pinned;
 mod pipeline;
 mod places;
 mod probe;
+mod processor_time;
 mod sabotage;
+mod saturation;
 mod starvation;
 mod static_knobs;
 pub mod sync;
@@ -118,6 +120,14 @@ pub trait Host: Send + Sync + 'static {
     fn busy_time(&self) -> Duration {
         Duration::ZERO
     }
+    /// The count of those threads.
+    fn workers(&self) -> usize {
+        1
+    }
+    /// The processor time that serving requests has taken since the process began, if it is measured.
+    fn processor_time(&self) -> Option<Duration> {
+        None
+    }
     /// False if [`Host::buggify`] and [`Host::moment`] need not be called.
     fn injects_faults(&self) -> bool {
         true
@@ -157,6 +167,7 @@ struct EnvParts {
     injects_faults: bool,
     knobs: Knobs,
     metrics: Metrics,
+    saturation: saturation::Saturation,
 }
 
 impl fmt::Debug for Env {
@@ -167,7 +178,8 @@ impl fmt::Debug for Env {
 
 impl Env {
     pub fn new(host: Arc<dyn Host>, knobs: Knobs) -> Env {
-        Env(Arc::new(EnvParts { injects_faults: host.injects_faults(), host, knobs, metrics: Metrics::default() }))
+        let (metrics, saturation) = Default::default();
+        Env(Arc::new(EnvParts { injects_faults: host.injects_faults(), host, knobs, metrics, saturation }))
     }
 
     /// Production: the operating system's clocks and randomness, tokio's tasks. Call inside a runtime.
@@ -202,6 +214,11 @@ impl Env {
     /// See [`Host::busy_time`].
     pub fn busy_time(&self) -> Duration {
         self.0.host.busy_time()
+    }
+
+    /// See [`Host::processor_time`].
+    pub fn processor_time(&self) -> Option<Duration> {
+        self.0.host.processor_time()
     }
 
     pub fn random_u64(&self) -> u64 {

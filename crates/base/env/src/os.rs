@@ -12,7 +12,7 @@ use tokio::task::JoinHandle;
 
 use crate::task_priority::{OF_THREAD, TaskPriority};
 use crate::workers::{low_priority_runtime, supervised};
-use crate::{BoxFuture, Host, Mono};
+use crate::{BoxFuture, Host, Mono, processor_time};
 
 /// Competing with one busy thread, background work gets a seventh of the core at this niceness.
 #[cfg(target_os = "linux")]
@@ -65,6 +65,7 @@ impl Host for Os {
 
     fn spawn_thread(&self, name: &'static str, task: BoxFuture<'static, ()>) {
         let run = move || {
+            processor_time::count_thread();
             let runtime = tokio::runtime::Builder::new_current_thread()
                 .enable_time()
                 .thread_name(format!("{name} disk"))
@@ -79,6 +80,7 @@ impl Host for Os {
     fn spawn_plain_thread(&self, name: &'static str, task: BoxFuture<'static, ()>) {
         let runtime = self.runtime.clone();
         let run = move || {
+            processor_time::count_thread();
             // For the timers and tasks that the network starts on behalf of this thread.
             let _context = runtime.enter();
             futures::executor::block_on(task);
@@ -104,6 +106,14 @@ impl Host for Os {
         let metrics = self.runtime.metrics();
         let workers = metrics.num_workers();
         (0..workers).map(|worker| metrics.worker_total_busy_duration(worker)).sum::<Duration>() / workers as u32
+    }
+
+    fn workers(&self) -> usize {
+        self.runtime.metrics().num_workers()
+    }
+
+    fn processor_time(&self) -> Option<Duration> {
+        processor_time::total()
     }
 
     fn blocking(&self, work: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()> {

@@ -19,7 +19,7 @@ use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::task::block_in_place;
 
 use crate::task_priority::{IS_URGENT, OF_TASK, OF_THREAD, TaskPriority};
-use crate::{BoxFuture, cork, starvation};
+use crate::{BoxFuture, cork, processor_time, starvation};
 
 /// The stack of a thread that runs statements. Only the pages that a deep recursion touches take memory. Unoptimised code has
 /// larger frames.
@@ -70,6 +70,7 @@ thread_local! {
 
 /// The runtime of a node with up to `sessions` sessions, each of which may occupy a thread.
 pub fn node_runtime(sessions: usize) -> std::io::Result<Runtime> {
+    processor_time::note_node_runtime();
     start_runtime(&mut Builder::new_multi_thread(), sessions, TaskPriority::Normal)
 }
 
@@ -93,7 +94,10 @@ fn start_runtime(builder: &mut Builder, sessions: usize, priority: TaskPriority)
         .on_thread_start(move || {
             interrupt::supervise_thread(STACK_BYTES, &TokioWorker);
             match priority {
-                TaskPriority::Normal => HAS_TURNS.set(true),
+                TaskPriority::Normal => {
+                    HAS_TURNS.set(true);
+                    processor_time::count_thread();
+                }
                 TaskPriority::Low => lower_thread(),
             }
         })
