@@ -8,7 +8,7 @@ use keyspace::{Epoch, Key, Locality, NodeId, RangeId, ReplicaId, Timestamp, TxnI
 use crate::KvResult;
 use crate::disks::{DiskReport, SlowNode};
 use crate::forward::{ForwardRequest, ForwardResponse};
-use crate::load::{ClusterLoads, NodeShare, WorkReport};
+use crate::load::{ClusterLoads, NodeShare, NodeUsage, WorkReport};
 use crate::range::{LockMode, RangeDescriptor};
 use crate::retention::{Retention, RetentionRequest, StepRequest, StepStatus};
 
@@ -19,6 +19,10 @@ pub const IDS_PER_REQUEST_MAX: u32 = 1 << 20;
 pub enum ClusterRequest {
     /// Requests `count` consecutive timestamps. A lost response only wastes them.
     Timestamps { count: u32 },
+    /// To any node: asks it to add `count` timestamps to its next [`ClusterRequest::TimestampsFor`]. Both need cluster version 10.
+    RelayTimestamps { count: u32 },
+    /// Like [`ClusterRequest::Timestamps`], from a relay that divides them among these nodes.
+    TimestampsFor { count: u32, nodes: Vec<NodeId> },
     /// A schema change is about to fetch its commit timestamp (rule 31). The oracle marks all responses as unsettled
     /// until it is staged or half a second passes.
     AnnounceCatalogChange { txn: TxnId },
@@ -28,6 +32,8 @@ pub enum ClusterRequest {
     Join(JoinRequest),
     /// A node's heartbeat, with the status of its replicas.
     Heartbeat(NodeStatus),
+    /// A heartbeat whose response has empty lists if `members` is their digest. Needs cluster version 10.
+    DeltaHeartbeat { status: Box<NodeStatus>, members: Option<u64>, usage: Option<NodeUsage> },
     /// Looks up the range that holds this key.
     Locate { key: Key },
     /// Lists all ranges and nodes.
@@ -114,6 +120,16 @@ pub enum ClusterRequest {
     PassOn { from: NodeId, to: NodeId, request: Bytes },
     /// To any node: asks for its identity and its peers. It needs no quorum.
     Hello { cluster: Option<u64>, protocol: u32, address: String },
+}
+
+impl ClusterRequest {
+    pub fn is_for_timestamps(&self) -> bool {
+        matches!(self, Self::Timestamps { .. } | Self::RelayTimestamps { .. } | Self::TimestampsFor { .. })
+    }
+
+    pub fn is_heartbeat(&self) -> bool {
+        matches!(self, Self::Heartbeat(_) | Self::DeltaHeartbeat { .. })
+    }
 }
 
 pub type ClusterResponse = KvResult<ClusterReply>;

@@ -37,6 +37,15 @@ pub struct WorkReport {
     pub ascending: Option<Key>,
 }
 
+/// What a node has measured since its last heartbeat.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct NodeUsage {
+    /// The processor time of the threads that serve requests, in microseconds per second.
+    pub processor: u64,
+    /// See [`env::Env::is_saturated`].
+    pub is_saturated: bool,
+}
+
 /// A node's load beside that of its cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NodeShare {

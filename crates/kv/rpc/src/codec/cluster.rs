@@ -5,7 +5,7 @@ use super::wire::{wire_enum, wire_protobuf, wire_struct};
 use crate::cluster::*;
 use crate::disks::{DiskReport, DiskSpeed, SlowNode, Slowness};
 use crate::forward::{ForwardRequest, ForwardResponse};
-use crate::load::{ClusterLoads, NodeShare, RangeLoad, Work, WorkReport};
+use crate::load::{ClusterLoads, NodeShare, NodeUsage, RangeLoad, Work, WorkReport};
 use crate::retention::{Hold, Jumps, Retention, RetentionRequest, StepRequest, StepStatus};
 
 wire_enum!(ClusterRequest {
@@ -14,6 +14,9 @@ wire_enum!(ClusterRequest {
     3 => AllocateIds { kind, count },
     4 => Join(request),
     5 => Heartbeat(status),
+    131 => DeltaHeartbeat { status, members, usage },
+    132 => RelayTimestamps { count },
+    133 => TimestampsFor { count, nodes },
     6 => Locate { key },
     7 => ClusterState,
     8 => WaitsFor { edges },
@@ -107,6 +110,7 @@ wire_protobuf!(Hold, Jumps, Retention, RetentionRequest, StepRequest, StepStatus
 wire_struct!(Work { leader, follower, gateways, timestamps });
 wire_struct!(WorkReport { range, span_version, during, work, anchors, ascending });
 wire_struct!(NodeShare { load, mean, nodes });
+wire_struct!(NodeUsage { processor, is_saturated });
 wire_struct!(ClusterLoads { nodes, ranges });
 wire_struct!(RangeLoad { range, load, ascending });
 wire_struct!(Versions { min, max });

@@ -95,7 +95,7 @@ impl Class {
     /// The class of the first connection that may carry a request of the running task.
     fn of(request: &Request) -> Class {
         match request {
-            Request::Cluster(ClusterRequest::Timestamps { .. }) => Class::Timestamps,
+            Request::Cluster(request) if request.is_for_timestamps() => Class::Timestamps,
             _ if TaskPriority::current() == TaskPriority::Low && keeps_priority(request) => Class::LowPriority,
             _ => Class::Requests(0),
         }

@@ -17,7 +17,6 @@ use super::inbox::{End, Inbox};
 use super::outbox::{Flush, NotSent};
 use super::poll_set::PollSet;
 use crate::batch::{Kind, Message};
-use crate::cluster::ClusterRequest;
 use crate::codec::{self, DecodeError};
 use crate::range::{
     CommitRequest, PrewriteRequest, RangeBody, RangeRequest, ReadOp, RecordOp, RecordRequest, ResolveKeys,
@@ -147,7 +146,7 @@ async fn respond_when_room(connection: &Connection, Ticket { id, flush }: Ticket
 /// True if the request usually computes for some microseconds only, however long it waits.
 fn is_brief(request: &Request) -> bool {
     let body = match request {
-        Request::Cluster(request) => return matches!(request, ClusterRequest::Timestamps { .. }),
+        Request::Cluster(request) => return request.is_for_timestamps(),
         Request::Range(RangeRequest { body, .. }) => body,
     };
     let are_few = |keys: usize| keys <= BRIEF_KEYS_MAX;
