@@ -85,6 +85,6 @@ pub use run::{admits_run, expand_run, run_versions};
 pub use scan::{Direction, Limits, NEWER_KEYS_MAX, Row, Skipped, Visit, scan, scan_parts};
 pub use size::{Measured, approximate_bytes, highest_timestamp, last_commit, measure, measure_spans, row_at};
 pub use storage::{Error, Result};
-pub use transfer::{Cursor, clear_span, export_chunk, import_chunk};
+pub use transfer::{ChunkEntry, Cursor, clear_span, export_chunk, read_chunk};
 pub use undo::undo_commits_above;
 pub use version::{Version, VersionHead, put_version, split_data_key, written_rows, written_versions};

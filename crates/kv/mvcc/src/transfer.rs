@@ -64,8 +64,20 @@ pub fn export_chunk(
     Ok((seal(chunk), None))
 }
 
-/// Writes the entries of a chunk. The spans must have been cleared before the first one.
-pub fn import_chunk(chunk: &[u8], spans: &SpanSet, batch: &mut Batch) -> Result<()> {
+pub struct ChunkEntry<'c> {
+    pub family: Family,
+    /// The span of the range that the entry belongs to.
+    pub span: &'c Span,
+    pub key: &'c [u8],
+    pub value: &'c [u8],
+}
+
+/// Visits the entries of a chunk: the versions first, and each family in key order.
+pub fn read_chunk<'c>(
+    chunk: &'c [u8],
+    spans: &'c SpanSet,
+    mut visit: impl FnMut(ChunkEntry<'c>) -> Result<()>,
+) -> Result<()> {
     let mut reader = Reader::new("a snapshot chunk", chunk);
     let sum = reader.u32()?;
     if sum != crc32fast::hash(chunk.get(4..).unwrap_or_default()) {
@@ -77,10 +89,13 @@ pub fn import_chunk(chunk: &[u8], spans: &SpanSet, batch: &mut Batch) -> Result<
             .filter(|family| FAMILIES.contains(family))
             .ok_or_else(|| reader.corrupt("names an unknown family"))?;
         let (key, value) = (reader.bytes()?, reader.bytes()?);
-        if !spans.contains(entry_owner(family, key)?) {
-            return Err(reader.corrupt("has a key outside its span"));
-        }
-        batch.put(family, Bytes::copy_from_slice(key), Bytes::copy_from_slice(value));
+        let span = spans.span_at(entry_owner(family, key)?);
+        visit(ChunkEntry {
+            family,
+            span: span.ok_or_else(|| reader.corrupt("has a key outside its span"))?,
+            key,
+            value,
+        })?;
     }
     Ok(())
 }

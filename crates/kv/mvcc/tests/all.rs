@@ -5,3 +5,11 @@ mod properties;
 mod runs;
 mod scripts;
 mod undo;
+
+/// Adds the entries of a snapshot's chunk to a batch.
+fn import_chunk(chunk: &[u8], spans: &keyspace::SpanSet, batch: &mut storage::Batch) -> mvcc::Result<()> {
+    mvcc::read_chunk(chunk, spans, |entry| {
+        batch.put(entry.family, entry.key.to_vec(), entry.value.to_vec());
+        Ok(())
+    })
+}

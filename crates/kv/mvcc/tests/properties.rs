@@ -204,12 +204,12 @@ proptest! {
         while let Some(from) = cursor {
             let (chunk, next) = mvcc::export_chunk(&*snapshot, &spans, &from, bytes).unwrap();
             let mut batch = Batch::new();
-            mvcc::import_chunk(&chunk, &spans, &mut batch).unwrap();
+            crate::import_chunk(&chunk, &spans, &mut batch).unwrap();
             target.write(&batch, Durability::Logged).unwrap();
             let mut bad = chunk.to_vec();
             let last = bad.len() - 1;
             bad[last] ^= 1;
-            prop_assert!(matches!(mvcc::import_chunk(&bad, &spans, &mut Batch::new()), Err(Error::Corrupt(_))));
+            prop_assert!(matches!(crate::import_chunk(&bad, &spans, &mut Batch::new()), Err(Error::Corrupt(_))));
             cursor = next;
         }
         let checksum = |engine: &MemoryEngine| mvcc::checksum(&*engine.snapshot(), &Span::all().into(), Timestamp::ZERO).unwrap();
@@ -268,7 +268,7 @@ proptest! {
         let bytes = [&[format], &bytes[..]].concat();
         let _ = Intent::decode(&bytes);
         let _ = Record::decode(&bytes);
-        let _ = mvcc::import_chunk(&bytes, &Span::all().into(), &mut Batch::new());
+        let _ = crate::import_chunk(&bytes, &Span::all().into(), &mut Batch::new());
         let engine = MemoryEngine::open(&MemoryDisk::new());
         let mut batch = Batch::new();
         batch.put(Family::Data, [&[3][..], &(!5_u64).to_be_bytes()].concat(), bytes.clone());

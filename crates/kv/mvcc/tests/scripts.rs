@@ -273,7 +273,7 @@ fn copy(snapshot: &dyn Snapshot, bytes: usize) -> Outcome {
     while let Some(from) = cursor {
         let (chunk, next) = mvcc::export_chunk(snapshot, &Span::all().into(), &from, bytes)?;
         let mut batch = Batch::new();
-        mvcc::import_chunk(&chunk, &Span::all().into(), &mut batch)?;
+        crate::import_chunk(&chunk, &Span::all().into(), &mut batch)?;
         target.write(&batch, Durability::Logged)?;
         cursor = next;
         chunks += 1;

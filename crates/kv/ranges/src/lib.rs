@@ -20,7 +20,7 @@
 //! | `evaluate` | serves requests, one file per kind |
 //! | `log_loop` | drives raft for all replicas: persists, sends, applies |
 //! | `shared`, `inbox`, `input`, `proposal` | what requests and the log loop share and send to each other |
-//! | `admission`, `committed`, `disk_space`, `disk_speed`, `metrics`, `status_index` | state for the whole node |
+//! | `admission`, `committed`, `disk_space`, `disk_speed`, `metrics`, `node_heartbeats`, `status_index` | state for the whole node |
 //! | `reader` | the caches between requests and the engine, and the loads that fill them ahead of time |
 //! | [`replica`] | the in-memory state of one replica |
 //! | [`peer_message`], [`consensus`] | messages between replicas; a synchronous wrapper around raft |
@@ -47,6 +47,7 @@ mod input;
 pub mod knobs;
 mod log_loop;
 mod metrics;
+mod node_heartbeats;
 pub mod peer_message;
 mod proposal;
 mod reader;

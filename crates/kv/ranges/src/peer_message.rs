@@ -45,9 +45,23 @@ pub enum PeerMessage {
     Slept {
         round: u64,
     },
-    /// A heartbeat between nodes that share sleeping ranges. `incarnation` changes with every restart.
+    /// Like `Slept`, from a follower that refuses votes until its log grows beyond `index` or its node ends `epoch`. Needs cluster
+    /// version 10, as do requests for support.
+    Pledged {
+        round: u64,
+        term: u64,
+        index: u64,
+        epoch: u64,
+    },
+    /// A heartbeat between nodes that share sleeping ranges. `incarnation` changes with every restart. `request` asks for support.
     NodeHeartbeat {
         incarnation: u64,
+        request: Option<u64>,
+    },
+    /// The sender keeps the pledges of `epoch` for the time of a promise.
+    Supported {
+        request: u64,
+        epoch: u64,
     },
     /// The receiver does not want this snapshot now.
     Declined {
@@ -68,6 +82,9 @@ const SLEEP: u8 = 8;
 const SLEPT: u8 = 9;
 const NODE_HEARTBEAT: u8 = 10;
 const UNREADY: u8 = 11;
+const PLEDGED: u8 = 12;
+const SUPPORT_REQUEST: u8 = 13;
+const SUPPORTED: u8 = 14;
 
 impl PeerMessage {
     /// Encodes the message and addresses it.
@@ -79,6 +96,11 @@ impl PeerMessage {
             _ => Lane::Control,
         };
         RaftEnvelope { range, from, to, message: self.encode(), lane }
+    }
+
+    /// Like [`PeerMessage::envelope`], for a message that belongs to no range.
+    pub fn node_envelope(&self, from: NodeId, to: NodeId) -> RaftEnvelope {
+        self.envelope(RangeId(0), (from, ReplicaId(0)), (to, ReplicaId(0)))
     }
 
     pub fn encode(&self) -> Bytes {
@@ -127,9 +149,17 @@ impl PeerMessage {
                 out.push(SLEPT);
                 put_varint(&mut out, *round);
             }
-            PeerMessage::NodeHeartbeat { incarnation } => {
-                out.push(NODE_HEARTBEAT);
-                put_varint(&mut out, *incarnation);
+            PeerMessage::Pledged { round, term, index, epoch } => {
+                out.push(PLEDGED);
+                [round, term, index, epoch].into_iter().for_each(|number| put_varint(&mut out, *number));
+            }
+            PeerMessage::NodeHeartbeat { incarnation, request } => {
+                out.push(if request.is_some() { SUPPORT_REQUEST } else { NODE_HEARTBEAT });
+                [incarnation].into_iter().chain(request).for_each(|number| put_varint(&mut out, *number));
+            }
+            PeerMessage::Supported { request, epoch } => {
+                out.push(SUPPORTED);
+                [request, epoch].into_iter().for_each(|number| put_varint(&mut out, *number));
             }
             PeerMessage::Unready => out.push(UNREADY),
         }
@@ -151,7 +181,15 @@ impl PeerMessage {
             DECLINED => PeerMessage::Declined { id: reader.varint()? },
             SLEEP => PeerMessage::Sleep { round: reader.varint()?, term: reader.varint()?, index: reader.varint()? },
             SLEPT => PeerMessage::Slept { round: reader.varint()? },
-            NODE_HEARTBEAT => PeerMessage::NodeHeartbeat { incarnation: reader.varint()? },
+            PLEDGED => {
+                let (round, term) = (reader.varint()?, reader.varint()?);
+                PeerMessage::Pledged { round, term, index: reader.varint()?, epoch: reader.varint()? }
+            }
+            NODE_HEARTBEAT => PeerMessage::NodeHeartbeat { incarnation: reader.varint()?, request: None },
+            SUPPORT_REQUEST => {
+                PeerMessage::NodeHeartbeat { incarnation: reader.varint()?, request: Some(reader.varint()?) }
+            }
+            SUPPORTED => PeerMessage::Supported { request: reader.varint()?, epoch: reader.varint()? },
             UNREADY => PeerMessage::Unready,
             _ => return Err(reader.malformed("is of an unknown kind")),
         };
@@ -163,6 +201,11 @@ impl PeerMessage {
 /// True for an encoded [`PeerMessage::Raft`].
 pub fn is_raft(message: &[u8]) -> bool {
     message.starts_with(&[RAFT])
+}
+
+/// True for an encoded message that belongs to no range.
+pub fn is_between_nodes(message: &[u8]) -> bool {
+    matches!(message, [NODE_HEARTBEAT | SUPPORT_REQUEST | SUPPORTED, ..])
 }
 
 /// True for an encoded append or chunk, which never travels in [`Lane::Control`].

@@ -8,12 +8,12 @@ use env::sync::{Mutex, ReadMostly, RwLock};
 use env::{Env, Mono, PinnedMemory};
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
-use keyspace::cluster_version::FLOOR;
+use keyspace::cluster_version::{FLOOR, V10};
 use keyspace::{Key, NodeId, RangeId, ReplicaId, SYSTEM_RANGE, SpanSet, TxnId};
 use rpc::cluster::TimestampReply;
 use rpc::fetch_log::FetchLog;
 use rpc::range::{RangeBody, RangeDescriptor, RangeResponse};
-use rpc::{BoxFuture, KvResult, Network};
+use rpc::{BoxFuture, KvResult, Network, RaftEnvelope};
 use storage::{Engine, SortedBatch};
 use tokio::sync::{mpsc, watch};
 
@@ -29,6 +29,8 @@ pub use crate::inbox::stopping;
 use crate::inflow::Inflow;
 use crate::input::Input;
 use crate::metrics::StoreMetrics;
+use crate::node_heartbeats::NodeHeartbeats;
+use crate::peer_message::PeerMessage;
 use crate::reader::RangeReader;
 use crate::replica::Replica;
 use crate::replica::locks::Deadlocks;
@@ -93,6 +95,7 @@ pub struct Shared {
     /// The time of the log loop's last tick, or the start of its running disk write. `None` after the loop has ended.
     pub moved_at: Mutex<Option<Mono>>,
     pub inflow: Inflow,
+    pub(crate) heartbeats: Mutex<NodeHeartbeats>,
     /// RocksDB blocks all writes while it ingests a file, and syncs meanwhile. Entries are applied only if this is free.
     pub ingesting: RwLock<()>,
     /// See [`Store::replicas_catching_up`].
@@ -141,6 +144,7 @@ impl Shared {
         let started_at = env.now();
         let shared = Arc::new(Shared {
             lost_nodes: state::lost_nodes(&*engine)?,
+            heartbeats: Mutex::new(NodeHeartbeats::new(env.random_u64())),
             env,
             node,
             engine,
@@ -202,6 +206,39 @@ impl Shared {
 
     pub fn send(&self, input: Input) -> KvResult<()> {
         self.inbox.send(input)
+    }
+
+    /// `None` if the message is malformed, for another node, or from a lost one.
+    pub(crate) fn decode(&self, envelope: RaftEnvelope) -> Option<PeerMessage> {
+        let RaftEnvelope { range, from, to, message, lane: _ } = envelope;
+        if to.0 != self.node || self.lost_nodes.contains(&from.0) {
+            return None;
+        }
+        PeerMessage::decode(message)
+            .inspect_err(|error| tracing::warn!(%range, from = %from.0, %error, "dropped a message"))
+            .ok()
+    }
+
+    /// Handles a message that belongs to no range.
+    pub(crate) fn receive_from_node(&self, envelope: RaftEnvelope) {
+        let node = envelope.from.0;
+        match (self.decode(envelope), self.env.knobs().lease()) {
+            (Some(PeerMessage::NodeHeartbeat { incarnation, request }), _) => {
+                let response = self.heartbeats.lock().receive(node, incarnation, request, self.env.now());
+                if let Some(response) = response {
+                    self.network.send_raft(node, vec![response.node_envelope(self.node, node)]);
+                }
+            }
+            (Some(PeerMessage::Supported { request, epoch }), Some(lease)) => {
+                self.heartbeats.lock().supported(node, request, epoch, lease);
+            }
+            _ => {}
+        }
+    }
+
+    /// True if this node's leaders keep their leases while they sleep, so that reads need not keep a range awake.
+    pub(crate) fn has_node_leases(&self) -> bool {
+        self.cluster_version() >= V10 && self.env.knobs().lease().is_some()
     }
 
     /// Ingests versions. It may block, but never the log loop.

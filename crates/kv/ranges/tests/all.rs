@@ -16,6 +16,7 @@ mod leases;
 mod locks;
 mod members;
 mod merges;
+mod node_leases;
 mod one_node;
 mod queues;
 mod raft_threads;

@@ -11,7 +11,7 @@ use ranges::peer_message::PeerMessage;
 use rpc::range::{AdminRequest, IngestRequest, RangeBody, ReplicaRole};
 use tokio::time::sleep;
 
-use crate::cluster::{Client, Cluster, replica, settle, until};
+use crate::cluster::{Client, Cluster, replica, settle, split_at, until};
 
 const FIRST: u64 = 10;
 
@@ -77,14 +77,14 @@ async fn the_log_loop_of_a_leader_never_waits_for_the_disk() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn new_replicas_share_flushes_and_survive_a_crash_before_the_next() {
+async fn new_replicas_need_no_flush_and_survive_a_crash_before_the_next() {
     let mut cluster = Cluster::new(2, 2, |_| {});
     let ranges = bootstrap(&cluster, 1, 40).await;
     join_all(ranges.iter().map(|range| add_learner(&cluster, *range, 2))).await;
     for range in &ranges {
         cluster.client().put(&key(*range), "newer").await.unwrap();
     }
-    assert!(cluster.calls(2).count("flush") <= 3, "{} flushes", cluster.calls(2).count("flush"));
+    assert_eq!(cluster.calls(2).count("flush"), 0);
     cluster.isolate(2, true);
     cluster.restart(2).await;
     assert!(ranges.iter().all(|range| cluster.replica(2, *range).is_some_and(|(_, applied)| applied > 0)));
@@ -118,6 +118,50 @@ async fn removals_wait_for_one_flush_unless_a_replica_returns() {
     cluster.client().admin(&key(FIRST), AdminRequest::ChangeReplicas { add, remove: vec![] }).await.unwrap();
     sleep(Duration::from_secs(10)).await;
     assert!(cluster.replica(2, FIRST).is_some_and(|(_, applied)| applied > 0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restart_does_not_install_a_snapshot_from_the_chunks_of_a_later_one() {
+    for seed in 0..4 {
+        let mut cluster = Cluster::new(seed, 2, |_| {});
+        bootstrap(&cluster, 1, 1).await;
+        add_learner(&cluster, FIRST, 2).await;
+        let chunk = PeerMessage::Chunk { id: 1, number: 0, data: Bytes::from_static(b"of another snapshot") };
+        let envelope = chunk.envelope(RangeId(FIRST), (NodeId(1), ReplicaId(1001)), (NodeId(2), ReplicaId(1002)));
+        cluster.store(2).raft(vec![envelope]);
+        until("the chunk", || cluster.has_parts(2, FIRST)).await;
+        cluster.sync(2);
+        cluster.restart(2).await;
+        cluster.check_replicas_agree("k10").await;
+        assert_eq!(cluster.store(2).defects(), []);
+        [1, 2].into_iter().for_each(|node| cluster.crash(node));
+    }
+}
+
+/// A restart would bring the removed replica back, and repeat its removal over the keys of the new one.
+#[tokio::test(start_paused = true)]
+async fn a_removal_is_durable_before_a_snapshot_of_its_keys_is_accepted() {
+    const RIGHT: u64 = 5;
+    for seed in 0..4 {
+        let mut cluster = Cluster::new(seed, 2, |_| {});
+        bootstrap(&cluster, 1, 1).await;
+        let client = cluster.client();
+        add_learner(&cluster, FIRST, 2).await;
+        cluster.store(2).reclaim_disk_space().await.unwrap();
+        client.admin("k10", AdminRequest::ChangeReplicas { add: vec![], remove: vec![ReplicaId(1002)] }).await.unwrap();
+        until("the removal", || cluster.replica(2, FIRST).is_none()).await;
+
+        client.admin("k10", split_at("k10m", RIGHT, 1)).await.unwrap();
+        client.put("k10x", "value").await.unwrap();
+        let add = vec![replica(2, 502, ReplicaRole::Learner)];
+        client.admin("k10x", AdminRequest::ChangeReplicas { add, remove: vec![] }).await.unwrap();
+        until("the snapshot", || cluster.replica(2, RIGHT).is_some_and(|(_, applied)| applied > 0)).await;
+        cluster.restart(2).await;
+        assert_eq!(cluster.replica(2, FIRST), None, "seed {seed}");
+        sleep(Duration::from_secs(3)).await;
+        cluster.check_replicas_agree("k10x").await;
+        [1, 2].into_iter().for_each(|node| cluster.crash(node));
+    }
 }
 
 /// The power fails at each moment of a replica's creation, its first snapshot and a run that follows.

@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep};
 const RANGE: u64 = 2;
 
 /// No leader exists in a later term than that of a valid lease.
-fn check_one_lease(cluster: &Cluster, nodes: impl IntoIterator<Item = u64> + Clone) {
+pub fn check_one_lease(cluster: &Cluster, nodes: impl IntoIterator<Item = u64> + Clone) {
     let elected = nodes.clone().into_iter().filter_map(|node| cluster.elected(node, RANGE)).max();
     for node in nodes {
         let leased = cluster.leased(node, RANGE);

@@ -20,10 +20,12 @@
 //! Only this module and its children name the `raft` crate.
 
 mod backfill;
+mod errors;
 mod handoff;
 mod log;
 mod logger;
 mod messages;
+mod pledge;
 mod refusal;
 
 use std::collections::BTreeMap;
@@ -40,45 +42,18 @@ use raft::prelude::{
 use raft::{Config, RawNode, StateRole};
 use smallvec::SmallVec;
 use storage::{Batch, Engine, RaftLog};
-use thiserror::Error;
 
 use crate::format::state::{INITIAL_INDEX, INITIAL_TERM, Members};
 pub use backfill::{SentEntries, WantedEntries};
+pub use errors::{Defect, NotProposed};
 use handoff::Handoff;
 use log::{LogStorage, decode_hard_state, encode_hard_state, from_conf_state};
 pub use log::{Outgoing, command_in};
 pub use messages::{
     RaftMessage, Vote, decode_message, decode_vote, encode_message, is_encoded_append, vote_in, withhold_commit,
 };
+pub use refusal::Pledge;
 use refusal::Refusal;
-
-/// Why a replica is quarantined. It keeps its state for inspection and no longer takes part in its range.
-#[derive(Clone, Debug, Error, PartialEq, Eq)]
-pub enum Defect {
-    /// The replica has lost log entries that it had acknowledged to the leader.
-    #[error("log entries that this replica acknowledged are gone: it has {last}, the range committed {commit}")]
-    LostEntries { last: u64, commit: u64 },
-    /// The applied index is beyond the end of the log, or the log was truncated beyond it.
-    #[error("the applied state (entry {applied}) and the log (entries {first} to {last}) do not meet")]
-    LogAndStateApart { applied: u64, first: u64, last: u64 },
-    #[error("the log cannot be read: {0}")]
-    Unreadable(String),
-    /// Raft detected a violation of its invariants.
-    #[error("consensus reached an impossible state: {0}")]
-    Impossible(String),
-    /// The replica's data is unreadable or differs from that of the other replicas, or did before the last restart.
-    #[error("{0}")]
-    Damaged(String),
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
-pub enum NotProposed {
-    #[error("this replica does not lead")]
-    NotLeader,
-    /// A leader transfer or another configuration change is in progress, or too many bytes are uncommitted.
-    #[error("the leader takes no proposal now")]
-    Busy,
-}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
@@ -353,8 +328,11 @@ impl Consensus {
             }
             _ => {}
         }
-        if is_from_a_leader(&message) && message.term >= self.term() {
-            self.refusal.heard(now);
+        if is_from_a_leader(&message) {
+            self.refusal.end_outdated_pledge(&message, now);
+            if message.term >= self.term() {
+                self.refusal.heard(now);
+            }
         }
         // An error means that the message is irrelevant (an unknown peer, a local message type), so it is ignored.
         let may_vote_early = vote_is_requested(&message) && self.has_missed_leader();

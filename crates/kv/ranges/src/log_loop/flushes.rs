@@ -2,13 +2,13 @@
 //!
 //! The raft log is the write-ahead log of the applied state. So a log is truncated, and the log of a removed replica is
 //! erased, only after a flush that began later. A flush writes a file for each column family, and every few flushes cause a
-//! compaction. So snapshots share flushes, and cause at most two per second. What only frees space waits for a flush that has another
+//! compaction. So the snapshots that need a flush share it, and cause at most two per second. What only frees space waits for a flush that has another
 //! reason, up to [`DELAY_TICKS_MAX`].
 
 use std::collections::BTreeSet;
 
 use env::{Env, buggify};
-use keyspace::RangeId;
+use keyspace::{RangeId, SpanSet};
 use tokio::sync::oneshot;
 
 /// The minimum count of ticks between the start of a flush and that of a requested one.
@@ -48,6 +48,9 @@ pub struct Flushes {
     finished: Option<AfterFlush>,
     /// The logs that `next`, `running` and `finished` will erase.
     obsolete_logs: BTreeSet<RangeId>,
+    /// The keys that replicas have given up since the last flush began, and those that the running flush covers.
+    vacated: Vec<SpanSet>,
+    vacated_in_flush: Vec<SpanSet>,
 }
 
 impl Flushes {
@@ -113,6 +116,17 @@ impl Flushes {
         self.obsolete_logs.contains(&range)
     }
 
+    /// Records that a replica has given up these keys by an unlogged write, which must be in the engine.
+    pub fn note_vacated(&mut self, spans: SpanSet) {
+        self.vacated.push(spans);
+    }
+
+    /// True if a crash could give some of these keys back to their former replica.
+    pub fn are_vacated(&self, spans: &SpanSet) -> bool {
+        self.vacated.iter().chain(&self.vacated_in_flush).any(|vacated| vacated.overlaps_set(spans))
+            && !env::sabotage("snapshot_before_a_removal_is_flushed")
+    }
+
     /// Returns true if the caller must start a flush now and call [`Flushes::finish`] when it ends.
     pub fn begin_if_due(&mut self, env: &Env, tick: u64) -> bool {
         let is_overdue = self.next.is_some() && tick >= *self.expected_since.get_or_insert(tick) + DELAY_TICKS_MAX;
@@ -125,12 +139,14 @@ impl Flushes {
         (self.applied_bytes, self.not_before_tick) = (0, tick + INTERVAL_TICKS);
         (self.is_requested, self.expected_since) = (false, None);
         self.running = Some(self.next.take().unwrap_or_default());
+        self.vacated_in_flush.append(&mut self.vacated);
         true
     }
 
     pub fn finish(&mut self, succeeded: bool) {
         let AfterFlush { erasable, waiters, frees_space } = self.running.take().expect("a flush was running");
         if succeeded {
+            self.vacated_in_flush.clear();
             let finished = self.finished.get_or_insert_default();
             finished.erasable.extend(erasable);
             finished.waiters.extend(waiters);

@@ -21,7 +21,7 @@
 //! * A request from before a change of the voters grants no lease: [`LeaseRenewal::invalidate_requests`].
 //! * A leader that has sent TimeoutNow has no lease for the rest of its term: [`LeaseRenewal::forfeit`].
 //! * A confirmation is requested by a read that finds no valid lease, and once per heartbeat while the lease is in use.
-//!   An idle range requests none.
+//!   An idle range requests none, and a sleeping one has a lease of another kind (`node_heartbeats.rs`).
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -69,7 +69,16 @@ impl LeaseRenewal {
 
     /// Requests a renewal of the lease of `term`.
     pub fn renew(&mut self, term: u64) {
-        self.renews = self.lease.is_some() && self.forfeited_in != Some(term);
+        self.renews = self.may_grant(term);
+    }
+
+    /// True unless leases are off, or forfeited in `term`.
+    pub fn may_grant(&self, term: u64) -> bool {
+        self.lease.is_some() && self.forfeited_in != Some(term)
+    }
+
+    pub fn has_callers(&self) -> bool {
+        !self.waiting.is_empty() || self.asked.iter().any(|request| !request.replies.is_empty())
     }
 
     /// The request to send now, if one is due. Its lease starts when `clock` is read here.

@@ -139,6 +139,10 @@ impl Lifecycle {
         peer.replica.set_merging(peer.identity.merging.clone());
         // Followers note it too, because the leader may change before the removed replica has heard.
         self.removals.note_change(&peer.replica.descriptor(), &peer.identity.descriptor, replicas.ticks);
+        let given_up = peer.replica.descriptor().spans.difference(&peer.identity.descriptor.spans);
+        if !given_up.is_empty() {
+            replicas.flushes.note_vacated(given_up);
+        }
         peer.replica.set_descriptor(peer.identity.descriptor.clone());
         replicas.shared.reindex(&peer.replica);
         peer.note_caught_up(silence);
@@ -187,7 +191,8 @@ pub fn load(replicas: &mut Replicas) -> storage::Result<()> {
                 probe!("snapshot_reinstalled_after_crash");
                 // The spans in an uninitialized replica's descriptor may belong to other ranges by now.
                 let old_spans = identity.has_state().then_some(&identity.descriptor.spans);
-                super::snapshot::install_chunks(&replicas.shared, &installing, old_spans)?;
+                super::snapshot_install::install_chunks(&replicas.shared, &installing, old_spans)?;
+                replicas.flushes.note_vacated(old_spans.cloned().unwrap_or_default());
                 replicas.flushes.request();
                 installing.identity
             }
@@ -415,10 +420,12 @@ fn destroy_broken(replicas: &mut Replicas, range: RangeId) {
 /// Deletes the data of a replica atomically with the next flush, and erases its log afterwards. Until a split is flushed, a restart
 /// replays the log of its left-hand side, whose earlier entries may name intents in the right-hand side (rule 49).
 fn destroy_with_next_flush(replicas: &mut Replicas, descriptor: &RangeDescriptor, mut batch: Batch) {
-    let range = descriptor.id;
-    state::clear_data(&mut batch, &descriptor.spans);
-    let erase_log = move |replicas: &mut Replicas| replicas.flushes.erase_after_flush(range);
-    replicas.writer.write(vec![range], batch, Durability::Unlogged, erase_log);
+    let (range, spans) = (descriptor.id, descriptor.spans.clone());
+    state::clear_data(&mut batch, &spans);
+    replicas.writer.write(vec![range], batch, Durability::Unlogged, move |replicas| {
+        replicas.flushes.erase_after_flush(range);
+        replicas.flushes.note_vacated(spans);
+    });
 }
 
 /// The interval at which sleeping replicas check their membership: ten minutes.

@@ -30,10 +30,7 @@ impl Router<'_> {
     /// Handles a message from the network, which is validated before it is used.
     pub fn receive(&mut self, envelope: RaftEnvelope, now: Mono) {
         let (range, from, to) = (envelope.range, envelope.from, envelope.to);
-        let Some(message) = decode(&self.replicas.shared, envelope) else { return };
-        if let PeerMessage::NodeHeartbeat { incarnation } = message {
-            return self.sleeper.receive_heartbeat(self.replicas, from.0, incarnation);
-        }
+        let Some(message) = self.replicas.shared.decode(envelope) else { return };
         if let PeerMessage::Introduce(descriptor) = &message {
             self.lifecycle.introduced(self.replicas, descriptor, to.1);
         }
@@ -88,10 +85,15 @@ impl Router<'_> {
                 self.receiver().finish(range, from.1, id, chunks, head, accept)
             }
             PeerMessage::Sleep { round, term, index } => {
-                self.sleeper.fall_asleep(self.replicas, range, from.1, round, term, index)
+                sleep::fall_asleep(self.replicas, range, from.1, round, term, index)
             }
-            PeerMessage::Slept { round } => self.sleeper.follower_sleeps(self.replicas, range, from.1, round),
-            PeerMessage::NodeHeartbeat { .. } => {}
+            PeerMessage::Slept { round } => self.sleeper.follower_sleeps(self.replicas, range, from.1, round, None),
+            PeerMessage::Pledged { round, term, index, epoch } => {
+                if (term, index) == (peer.consensus.term(), peer.consensus.last_index()) {
+                    self.sleeper.follower_sleeps(self.replicas, range, from.1, round, Some(epoch));
+                }
+            }
+            PeerMessage::NodeHeartbeat { .. } | PeerMessage::Supported { .. } => {}
             PeerMessage::Unready => {
                 let silence = self.replicas.shared.env.knobs().election_ticks;
                 peer.note_unready(from.1, silence);
@@ -109,7 +111,7 @@ impl Router<'_> {
 /// Handles a message of raft on a Raft thread, which holds its replica.
 pub fn receive_raft(replicas: &mut Replicas, envelope: RaftEnvelope, now: Mono) {
     let (range, from, to) = (envelope.range, envelope.from, envelope.to);
-    let Some(message) = decode(&replicas.shared, envelope) else { return };
+    let Some(message) = replicas.shared.decode(envelope) else { return };
     let peer = replicas.peers.get_mut(&range).expect("the log loop gets the messages for unknown ranges");
     if admit(&replicas.shared, peer, from, to.1, &message)
         && let PeerMessage::Raft(message) = message
@@ -117,17 +119,6 @@ pub fn receive_raft(replicas: &mut Replicas, envelope: RaftEnvelope, now: Mono) 
     {
         step(replicas, range, from.1, message, now, false);
     }
-}
-
-/// `None` if the message is malformed, for another node, or from a lost one.
-fn decode(shared: &Shared, envelope: RaftEnvelope) -> Option<PeerMessage> {
-    let RaftEnvelope { range, from, to, message, lane: _ } = envelope;
-    if to.0 != shared.node || shared.lost_nodes.contains(&from.0) {
-        return None;
-    }
-    PeerMessage::decode(message)
-        .inspect_err(|error| tracing::warn!(%range, from = %from.0, %error, "dropped a message"))
-        .ok()
 }
 
 /// Notes that the sender is alive. Returns false if the replica must ignore the message.

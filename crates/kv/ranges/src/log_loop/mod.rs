@@ -65,7 +65,6 @@ mod lifecycle;
 mod log_size;
 mod merge_locks;
 mod messages;
-mod node_heartbeats;
 mod node_ranking;
 mod outbox;
 mod peer;
@@ -76,6 +75,7 @@ mod removals;
 mod replicas;
 mod sleep;
 mod snapshot;
+mod snapshot_install;
 mod snapshot_sender;
 mod state_writer;
 mod stepper;
@@ -148,7 +148,7 @@ enum Event {
 
 impl LogLoop {
     pub fn new(shared: Arc<Shared>, inbox: mpsc::UnboundedReceiver<Input>) -> LogLoop {
-        let (incarnation, now) = (shared.env.random_u64(), shared.env.now());
+        let now = shared.env.now();
         let replicas = Replicas::new(shared);
         LogLoop {
             inbox,
@@ -159,7 +159,7 @@ impl LogLoop {
             colocated: Colocated::default(),
             applier: Applier::default(),
             stepper: Stepper::new(now),
-            sleeper: Sleeper::new(incarnation),
+            sleeper: Sleeper::default(),
             transfers: Transfers::default(),
             backfill: Backfill::default(),
             monitor: EngineMonitor::default(),

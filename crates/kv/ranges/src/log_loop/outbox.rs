@@ -23,6 +23,11 @@ impl Outbox {
         self.queues.entry(to.0).or_default().push(message.envelope(range, (self.node, from), to));
     }
 
+    /// Queues a message that belongs to no range.
+    pub fn push_to_node(&mut self, to: NodeId, message: &PeerMessage) {
+        self.queues.entry(to).or_default().push(message.node_envelope(self.node, to));
+    }
+
     /// Lets the transport hold the append that was just queued for `node`.
     pub fn defer_last(&mut self, node: NodeId) {
         if let Some(envelope) = self.queues.get_mut(&node).and_then(|queue| queue.last_mut()) {

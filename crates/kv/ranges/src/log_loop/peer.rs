@@ -130,7 +130,8 @@ pub struct Incoming {
     pub outlived: Vec<RangeId>,
     /// The span version of this replica's epoch, as of the last chunk.
     pub span_version: u64,
-    /// True after the flush that must precede the installation.
+    pub has_unlogged_chunks: bool,
+    /// True once the chunks are durable, and so is all that must precede the installation.
     pub is_ready: bool,
 }
 
@@ -573,12 +574,23 @@ impl Peer {
     // ---- the lease ----
 
     /// Renews the lease with each heartbeat, if it is in use and there are other voters. The two then share one message.
-    pub fn renew_lease_if_used(&mut self) {
+    /// Returns true if it does.
+    pub fn renew_lease_if_used(&mut self) -> bool {
         let is_due = !self.consensus.is_between_heartbeats();
-        if is_due && self.replica.leadership.take_lease_use() && self.replica.leadership.view().leads {
-            self.mark_active();
+        let renews = is_due && self.replica.leadership.take_lease_use() && self.replica.leadership.view().leads;
+        if renews {
             self.lease_renewal.renew(self.consensus.term());
         }
+        renews
+    }
+
+    pub fn may_have_lease(&self) -> bool {
+        self.lease_renewal.may_grant(self.consensus.term())
+    }
+
+    /// True if a request waits for a confirmation, which only further heartbeats would repeat.
+    pub fn awaits_confirmation(&self) -> bool {
+        self.lease_renewal.has_callers()
     }
 
     /// Drops the lease, because the voters have changed or this replica is stepping down. Only a later request can

@@ -148,6 +148,17 @@ impl Replicas {
         }
     }
 
+    /// Wakes a range whose read has found no lease. Reads keep it awake only if it would have no lease while it sleeps.
+    pub fn wake_for_read(&mut self, range: RangeId) {
+        match self.peers.get_mut(&range) {
+            Some(peer) if self.shared.has_node_leases() && peer.may_have_lease() => {
+                peer.wake();
+                self.awake.insert(range);
+            }
+            _ => self.mark_active(range),
+        }
+    }
+
     /// The identity of a local replica, including a quarantined one.
     pub fn identity(&self, range: RangeId) -> Option<&Identity> {
         self.peers.get(&range).map(|peer| &peer.identity).or_else(|| self.broken.get(&range))

@@ -1,44 +1,47 @@
-//! Idle ranges sleep (CockroachDB's quiescence): their replicas do not tick and exchange no heartbeats.
+//! Ranges without writes sleep (CockroachDB's quiescence): their replicas do not tick and exchange no heartbeats.
 //!
 //! ```text
 //!   leader                                      followers
-//!   the range has been idle for a while
+//!   nothing was written for a while
 //!     ── Sleep { round, term, index } ───────►  stop ticking if the log ends at that index
-//!     ◄────────────────────── Slept { round } ──
+//!     ◄──────────────────── Pledged { round } ──
 //!   stop ticking once all followers sleep
 //!
 //!   node ── NodeHeartbeat ──► node              as long as they share a range that sleeps
 //! ```
 //!
-//! * Any request wakes a sleeping leader, and its first message wakes the followers. Its lease has expired by then, so
-//!   the first read asks a quorum.
+//! * A sleeping leader serves reads under a lease that the nodes' heartbeats renew (`node_heartbeats.rs`). A write wakes it, and
+//!   so does a read that finds no lease. Its first message wakes the followers.
 //! * All followers must respond before the next heartbeat, which is delayed briefly. Otherwise that heartbeat wakes
 //!   them again.
 //! * If a node is silent for the time of a promise or restarts, the followers of its leaders wake and hold an election,
 //!   and leaders with a follower on it wake too. Nothing else may wake a follower alone, because its campaign would
 //!   briefly disrupt the range.
 //! * A range sleeps without followers on dead nodes, if the others are a quorum. Its leader wakes when such a node is back.
-//! * Sleeping never affects safety, because leases and vote refusals use clocks instead of ticks (`lease_renewal.rs`).
+//! * Leases and vote refusals use clocks instead of ticks (`lease_renewal.rs`), so missing ticks never affect safety.
 //! * The system range does not sleep: its leader is the oracle.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use env::probe;
+use keyspace::cluster_version::V10;
 use keyspace::{NodeId, RangeId, ReplicaId, SYSTEM_RANGE};
 
-use super::node_heartbeats::NodeHeartbeats;
 use super::peer::Peer;
 use super::replicas::Replicas;
-use crate::consensus::RaftMessage;
+use crate::consensus::{Pledge, RaftMessage};
 use crate::peer_message::PeerMessage;
+use crate::replica::node_lease::NodeLease;
 use crate::shared::Shared;
 
 /// The sleep state of one replica.
 #[derive(Debug, Default)]
 pub struct Sleep {
     is_asleep: bool,
-    /// The replica's tick at which it was last used.
+    /// The replica's tick at which it was last used for something that a sleeping range cannot do.
     active_at: u64,
+    /// True if reads have been served since a sleeping leader's caches were last freed.
+    has_served: bool,
     round: Option<Round>,
 }
 
@@ -46,90 +49,75 @@ pub struct Sleep {
 #[derive(Debug)]
 struct Round {
     number: u64,
-    sleeping: BTreeSet<ReplicaId>,
+    /// Each with the epoch of its pledge.
+    sleeping: BTreeMap<ReplicaId, Option<u64>>,
     /// The ticks that the leader may still skip while it waits for the other followers.
     ticks_left: u64,
+    /// True if the leader has a lease, whose renewal those ticks delay.
+    has_lease: bool,
 }
 
-/// The interval at which the set of nodes that need heartbeats is recomputed.
-const PEER_REFRESH_TICKS: u64 = 100;
+/// The interval at which the set of nodes that need heartbeats is recomputed, and the caches of unused leaders are freed.
+const SWEEP_TICKS: u64 = 100;
 
-/// Puts replicas to sleep, and watches the nodes that they share ranges with.
+/// Puts leaders to sleep, and watches the nodes that sleeping replicas share ranges with.
+#[derive(Default)]
 pub struct Sleeper {
-    heartbeats: NodeHeartbeats,
     /// The dead nodes without which some range has fallen asleep.
     slept_without: BTreeSet<NodeId>,
 }
 
 impl Sleeper {
-    pub fn new(incarnation: u64) -> Sleeper {
-        Sleeper { heartbeats: NodeHeartbeats::new(incarnation), slept_without: BTreeSet::new() }
-    }
-
-    /// Handles the leader's offer to sleep.
-    pub fn fall_asleep(
+    /// `epoch` is that of the follower's pledge, if it has made one.
+    pub fn follower_sleeps(
         &mut self,
         replicas: &mut Replicas,
         range: RangeId,
-        leader: ReplicaId,
+        follower: ReplicaId,
         round: u64,
-        term: u64,
-        index: u64,
+        epoch: Option<u64>,
     ) {
-        let Some(peer) = replicas.peers.get_mut(&range) else { return };
-        let standing = peer.consensus.standing();
-        let is_same = !peer.consensus.is_leader() && (standing.term, standing.leader) == (term, Some(leader));
-        let is_there = (peer.applied.index, peer.consensus.committed_index(), peer.consensus.last_index());
-        let is_busy = peer.halted.is_some() || peer.incoming.is_some() || peer.consensus.has_output();
-        if !is_same || is_there != (index, index, index) || is_busy {
-            return;
-        }
-        peer.sleep.is_asleep = true;
-        replicas.awake.remove(&range);
-        if let Some(node) = peer.node_of(leader) {
-            self.heartbeats.expect(node, replicas.ticks);
-        }
-        replicas.enqueue(range, leader, &PeerMessage::Slept { round });
-    }
-
-    pub fn follower_sleeps(&mut self, replicas: &mut Replicas, range: RangeId, follower: ReplicaId, round: u64) {
-        let Some(peer) = replicas.peers.get_mut(&range) else { return };
-        let live = peer.live_followers(&replicas.shared);
+        let (shared, Some(peer)) = (&replicas.shared, replicas.peers.get_mut(&range)) else { return };
+        let live = peer.live_followers(shared);
         let Some(Round { sleeping, .. }) = peer.sleep.round.as_mut().filter(|current| current.number == round) else {
             return;
         };
-        sleeping.insert(follower);
-        if live.is_subset(sleeping) && peer.may_sleep(&replicas.shared) {
-            probe!("range_fell_asleep");
-            peer.sleep.round = None;
-            peer.sleep.is_asleep = true;
-            peer.note_caught_up(replicas.shared.env.knobs().election_ticks);
-            peer.replica.cache.collapse();
-            peer.replica.recent_writes.collapse();
-            replicas.awake.remove(&range);
-            for follower in peer.consensus.peers().into_keys() {
-                match peer.node_of(follower) {
-                    Some(node) if live.contains(&follower) => self.heartbeats.expect(node, replicas.ticks),
-                    dead => self.slept_without.extend(dead),
-                }
+        sleeping.insert(follower, epoch);
+        if !live.iter().all(|follower| sleeping.contains_key(follower)) || !peer.may_sleep(shared) {
+            return;
+        }
+        probe!("range_fell_asleep");
+        let pledges = peer.sleep.round.take().map(|round| round.sleeping).unwrap_or_default();
+        (peer.sleep.is_asleep, peer.sleep.has_served) = (true, true);
+        peer.note_caught_up(shared.env.knobs().election_ticks);
+        peer.replica.recent_writes.collapse();
+        peer.begin_node_lease(shared, &pledges);
+        replicas.awake.remove(&range);
+        for follower in peer.consensus.peers().into_keys() {
+            match peer.node_of(follower) {
+                Some(node) if live.contains(&follower) => shared.heartbeats.lock().expect(node),
+                dead => self.slept_without.extend(dead),
             }
         }
     }
 
     /// Sends this node's heartbeats, and wakes the ranges that it shares with a node whose heartbeats have stopped.
     pub fn exchange_heartbeats(&mut self, replicas: &mut Replicas) {
-        let knobs = replicas.shared.env.knobs();
-        if replicas.ticks.is_multiple_of(PEER_REFRESH_TICKS) {
-            let asleep = replicas.peers.values().filter(|peer| peer.sleep.is_asleep);
-            let nodes = asleep.flat_map(|peer| &peer.descriptor().replicas).map(|replica| replica.node);
-            self.heartbeats.set_peers(nodes.filter(|node| *node != replicas.shared.node).collect());
+        let shared = replicas.shared.clone();
+        if replicas.ticks.is_multiple_of(SWEEP_TICKS) {
+            sweep(replicas);
         }
-        if replicas.ticks.is_multiple_of(knobs.heartbeat_ticks.max(1)) {
-            self.heartbeats.send(&mut replicas.outbox);
+        if replicas.ticks.is_multiple_of(shared.env.knobs().heartbeat_ticks.max(1)) {
+            let heartbeats = shared.heartbeats.lock().next_heartbeats(replicas.ticks, shared.env.lease_time());
+            heartbeats.iter().for_each(|(node, heartbeat)| replicas.outbox.push_to_node(*node, heartbeat));
         }
-        let silence = knobs.promise_ticks();
-        for node in self.heartbeats.take_silent_before(replicas.ticks.saturating_sub(silence)) {
-            wake_followers_of(replicas, node);
+        let lost = shared.heartbeats.lock().take_lost(shared.env.knobs().promise_ticks());
+        lost.into_iter().for_each(|node| wake_followers_of(replicas, node));
+        for range in &replicas.awake {
+            if let Some(peer) = replicas.peers.get_mut(range) {
+                peer.consensus
+                    .withdraw_unused_pledge(|pledge| shared.heartbeats.lock().end_epoch(pledge.node, pledge.epoch));
+            }
         }
     }
 
@@ -146,12 +134,41 @@ impl Sleeper {
             }
         }
     }
+}
 
-    pub fn receive_heartbeat(&mut self, replicas: &mut Replicas, node: NodeId, incarnation: u64) {
-        if self.heartbeats.receive(node, incarnation, replicas.ticks) {
-            wake_followers_of(replicas, node);
+/// Handles the leader's offer to sleep.
+pub fn fall_asleep(replicas: &mut Replicas, range: RangeId, leader: ReplicaId, round: u64, term: u64, index: u64) {
+    let Some(peer) = replicas.peers.get_mut(&range) else { return };
+    let standing = peer.consensus.standing();
+    let is_same = !peer.consensus.is_leader() && (standing.term, standing.leader) == (term, Some(leader));
+    let is_there = (peer.applied.index, peer.consensus.committed_index(), peer.consensus.last_index());
+    let is_busy = peer.halted.is_some() || peer.incoming.is_some() || peer.consensus.has_output();
+    let Some(node) = peer.node_of(leader).filter(|_| is_same && is_there == (index, index, index) && !is_busy) else {
+        return;
+    };
+    peer.sleep.is_asleep = true;
+    replicas.awake.remove(&range);
+    replicas.shared.heartbeats.lock().expect(node);
+    if replicas.shared.cluster_version() < V10 {
+        return replicas.enqueue(range, leader, &PeerMessage::Slept { round });
+    }
+    let epoch = replicas.shared.heartbeats.lock().epoch_for(node);
+    peer.consensus.pledge(Pledge { node, epoch, term, index });
+    replicas.enqueue(range, leader, &PeerMessage::Pledged { round, term, index, epoch });
+}
+
+/// Finds the nodes that need heartbeats, and frees what reads have left at the leaders that no longer get any.
+fn sweep(replicas: &mut Replicas) {
+    let (shared, mut nodes) = (&replicas.shared, BTreeSet::new());
+    for peer in replicas.peers.values_mut().filter(|peer| peer.sleep.is_asleep) {
+        nodes.extend(peer.descriptor().replicas.iter().map(|replica| replica.node).filter(|node| *node != shared.node));
+        peer.replica.in_flight.expire(shared.env.now());
+        let serves = peer.replica.leadership.take_lease_use() || !peer.replica.locks.is_empty();
+        if std::mem::replace(&mut peer.sleep.has_served, serves) && !serves {
+            peer.replica.cache.collapse();
         }
     }
+    shared.heartbeats.lock().set_peers(nodes);
 }
 
 /// Asks the followers to sleep if the range is idle. Called about once a second.
@@ -163,9 +180,19 @@ pub fn offer_sleep(replicas: &mut Replicas, range: RangeId) {
     }
     // A replica makes at most one offer in a tick.
     let round = replicas.ticks;
-    peer.sleep.round = Some(Round { number: round, sleeping: BTreeSet::new(), ticks_left: knobs.election_ticks / 4 });
+    let now = replicas.shared.env.lease_time();
+    let has_lease =
+        replicas.shared.has_node_leases() && peer.replica.leadership.lease().is_some_and(|(_, end)| now.is_before(end));
+    peer.sleep.round =
+        Some(Round { number: round, sleeping: BTreeMap::new(), ticks_left: knobs.election_ticks / 4, has_lease });
     let (term, index) = (peer.consensus.term(), peer.consensus.last_index());
-    for follower in peer.live_followers(&replicas.shared) {
+    let followers = peer.live_followers(&replicas.shared);
+    // A lease that is in use must be taken over without a gap.
+    if has_lease {
+        let nodes = followers.iter().filter_map(|follower| peer.node_of(*follower));
+        nodes.for_each(|node| replicas.shared.heartbeats.lock().want_support(node, replicas.ticks));
+    }
+    for follower in followers {
         replicas.enqueue(range, follower, &PeerMessage::Sleep { round, term, index });
     }
 }
@@ -174,7 +201,7 @@ pub fn offer_sleep(replicas: &mut Replicas, range: RangeId) {
 pub fn wake_for(replicas: &mut Replicas, range: RangeId, message: &RaftMessage) {
     let Some(peer) = replicas.peers.get_mut(&range).filter(|peer| peer.sleep.is_asleep) else { return };
     if !(peer.consensus.is_leader() && crate::consensus::is_answer(message)) {
-        peer.sleep.is_asleep = false;
+        peer.wake();
         replicas.awake.insert(range);
     }
 }
@@ -183,7 +210,7 @@ pub fn wake_for(replicas: &mut Replicas, range: RangeId, message: &RaftMessage) 
 pub fn wake_if_led_by(replicas: &mut Replicas, range: RangeId, from: ReplicaId) {
     let Some(peer) = replicas.peers.get_mut(&range).filter(|peer| peer.sleep.is_asleep) else { return };
     if peer.consensus.standing().leader == Some(from) {
-        peer.sleep.is_asleep = false;
+        peer.wake();
         replicas.awake.insert(range);
     }
 }
@@ -191,7 +218,7 @@ pub fn wake_if_led_by(replicas: &mut Replicas, range: RangeId, from: ReplicaId) 
 pub fn wake_leaders(replicas: &mut Replicas) {
     for (range, peer) in replicas.peers.iter_mut().filter(|(_, peer)| peer.sleep.is_asleep) {
         if peer.consensus.is_leader() {
-            peer.sleep.is_asleep = false;
+            peer.wake();
             replicas.awake.insert(*range);
         }
     }
@@ -203,7 +230,7 @@ fn wake_followers_of(replicas: &mut Replicas, node: NodeId) {
         if peer.consensus.is_leader() {
             // The follower may need a snapshot, or the news of its removal.
             if peer.descriptor().replicas.iter().any(|replica| replica.node == node) {
-                peer.sleep.is_asleep = false;
+                peer.wake();
                 replicas.awake.insert(*range);
             }
             continue;
@@ -211,7 +238,7 @@ fn wake_followers_of(replicas: &mut Replicas, node: NodeId) {
         let leader = peer.consensus.standing().leader.and_then(|leader| peer.node_of(leader));
         if leader == Some(node) {
             probe!("election_after_sleep");
-            peer.sleep.is_asleep = false;
+            peer.wake();
             peer.consensus.miss_leader(&mut |bound| env.random_below(bound));
             replicas.awake.insert(*range);
         }
@@ -223,15 +250,36 @@ impl Peer {
         self.sleep.is_asleep
     }
 
-    pub fn mark_active(&mut self) {
-        self.sleep.is_asleep = false;
+    /// Wakes the replica, which may fall asleep again soon. The caller adds it to [`Replicas::awake`].
+    pub fn wake(&mut self) {
         self.sleep.round = None;
+        if std::mem::take(&mut self.sleep.is_asleep) && !env::sabotage("node_lease_while_awake") {
+            self.replica.leadership.end_node_lease();
+        }
+    }
+
+    /// Wakes the replica, and keeps it awake for a while.
+    pub fn mark_active(&mut self) {
+        self.wake();
         self.sleep.active_at = self.ticks();
+    }
+
+    fn begin_node_lease(&self, shared: &Shared, pledges: &BTreeMap<ReplicaId, Option<u64>>) {
+        let (term, needed) = (self.consensus.term(), self.consensus.acknowledgements_needed());
+        if needed == 0 || !self.may_have_lease() {
+            return;
+        }
+        let support =
+            |(voter, _)| Some(shared.heartbeats.lock().support(self.node_of(voter)?, (*pledges.get(&voter)?)?));
+        let supports = self.consensus.other_voters().filter_map(support).collect();
+        self.replica.leadership.begin_node_lease(term, NodeLease { supports, needed });
     }
 
     /// True if this tick is skipped to wait for followers. Otherwise a heartbeat may be sent, which wakes them.
     pub fn awaits_sleepers(&mut self) -> bool {
-        self.sleep.round.take_if(|round| round.ticks_left == 0);
+        if self.sleep.round.take_if(|round| round.ticks_left == 0).is_some_and(|failed| failed.has_lease) {
+            self.mark_active();
+        }
         let Some(round) = &mut self.sleep.round else { return false };
         round.ticks_left -= 1;
         true
@@ -260,6 +308,7 @@ impl Peer {
             && replica.leadership.ticket().is_some()
             && self.leader_transfer.is_none()
             && self.has_nothing_in_flight()
+            && !self.awaits_confirmation()
             && replica.intents.is_empty()
             && replica.locks.is_empty()
             && replica.in_flight.is_empty()

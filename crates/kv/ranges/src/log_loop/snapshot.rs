@@ -6,7 +6,7 @@
 //!     ── Chunk 0 ─────────────────────────►  stored separately, in the local family
 //!     ◄─────────────────────── Received 1 ──
 //!     ── Chunk 1 … n-1 ───────────────────►  several at a time
-//!     ── Finish (head, raft's message) ───►  flush; if raft accepts it, in one synced batch:
+//!     ── Finish (head, raft's message) ───►  if raft accepts it, in one synced batch:
 //!                                             log reset + marker "installing"
 //!     ◄─────────────────────── Received ∞ ──  clear the spans, copy the chunks   (not on the loop)
 //! ```
@@ -16,23 +16,25 @@
 //!   waits for its disk responds with `Received 0`, and then has two minutes.
 //! * Received chunks are deleted when the snapshot is declined or abandoned, or at the next start.
 //! * Installation takes several steps. A durable marker makes a restart redo them, until a flush covers the last (rule 28).
-//! * The engine is flushed first, so that a crash cannot replay an earlier split over the snapshot's data. Concurrent
-//!   snapshots share that flush.
-//! * Only a few large snapshots are sent at a time, together at `Knobs::snapshot_rate` at most. Neither side's log loop waits
-//!   for one.
+//! * The engine is flushed first if a crash could replay a split or undo a removal within the snapshot's spans, and for the chunks
+//!   of a large snapshot. Concurrent snapshots share that flush. A move of a small replica needs none.
+//! * Chunks are kept in the engine and not in a file of their own, so that they are encrypted, checked and simulated like all data.
+//! * Only a few large snapshots are sent at a time, together at `Knobs::snapshot_rate` at most. A saturated node sends more
+//!   slowly, unless the range lacks a voter. Neither side's log loop waits for a snapshot.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use env::{Mono, hesitate, moment, probe};
-use keyspace::{RangeId, ReplicaId, SYSTEM_RANGE, SpanSet};
-use storage::{Batch, Durability, Engine, Family, Operation};
+use keyspace::{RangeId, ReplicaId, SYSTEM_RANGE};
+use storage::{Batch, Durability};
 use tokio::sync::oneshot;
 
 use super::log_size::LogSize;
 use super::peer::{Halt, Incoming, Peer};
 use super::replicas::Replicas;
+use super::snapshot_install::install_chunks;
 use super::snapshot_sender::{ALL, BUSY, TRIES_MAX};
 use super::stepper::Stepper;
 use super::sync_pipeline::Unsynced;
@@ -41,13 +43,13 @@ use crate::format::merging::Merging;
 use crate::format::state::{self, Installing};
 use crate::input::Input;
 use crate::peer_message::PeerMessage;
-use crate::shared::Shared;
 
 /// After this many RPC timeouts without a message, the sender has certainly abandoned the transfer.
 const ABANDONED_AFTER: u32 = 2 * TRIES_MAX;
 
-/// The size of the runs in which a snapshot's versions are ingested.
-const RUN_BYTES: usize = 16 << 20;
+/// The first chunks of a new replica are written to the log. The rest of a larger one would delay the syncs of commits for too long,
+/// and is enough to be worth a flush.
+const LOGGED_CHUNKS_MAX: u64 = 32;
 
 /// Handles the messages of incoming transfers. The state of each is in its replica.
 pub struct Receiver<'l> {
@@ -73,6 +75,9 @@ impl Receiver<'_> {
         if peer.halted.is_some() || peer.consensus.is_leader() || peer.consensus.holds_snapshot() {
             return self.decline(range, from, id);
         }
+        // An initialized replica may have the marker of an earlier snapshot, whose removal is not durable yet. A restart must not
+        // find these chunks under it.
+        let is_logged = !peer.is_initialized() && number < LOGGED_CHUNKS_MAX;
         let mut batch = Batch::new();
         if number == 0 && peer.incoming.as_ref().is_none_or(|incoming| incoming.id != id) {
             state::clear_chunks(&mut batch, range);
@@ -84,6 +89,7 @@ impl Receiver<'_> {
                 head: None,
                 outlived: Vec::new(),
                 span_version: 0,
+                has_unlogged_chunks: false,
                 is_ready: false,
             });
         }
@@ -94,6 +100,9 @@ impl Receiver<'_> {
         incoming.heard_at = heard_at;
         let is_new = number >= incoming.next && incoming.ahead.insert(number);
         if is_new {
+            incoming.has_unlogged_chunks |= !is_logged;
+            // Only a flush frees the log, even if the snapshot is abandoned.
+            self.replicas.flushes.note_applied(if is_logged { data.len() as u64 } else { 0 });
             state::put_chunk(&mut batch, range, number, data);
         }
         while incoming.ahead.remove(&incoming.next) {
@@ -103,9 +112,9 @@ impl Receiver<'_> {
         if !is_new && self.replicas.writer.holds(range) {
             self.replicas.enqueue(range, from, &PeerMessage::Received { id, next: BUSY });
         }
-        // The flush that precedes the marker makes the chunks durable.
+        let durability = if is_logged { Durability::Logged } else { Durability::Unlogged };
         let respond = move |replicas: &mut Replicas| replicas.enqueue(range, from, &PeerMessage::Received { id, next });
-        self.replicas.writer.write(vec![range], batch, Durability::Unlogged, respond);
+        self.replicas.writer.write(vec![range], batch, durability, respond);
     }
 
     /// Handles the end of a transfer. Raft decides whether the snapshot is wanted.
@@ -116,7 +125,7 @@ impl Receiver<'_> {
         {
             return self.replicas.enqueue(range, from, &PeerMessage::Received { id, next: ALL });
         }
-        let span_version = peer.descriptor().epoch.span;
+        let (span_version, is_initialized) = (peer.descriptor().epoch.span, peer.is_initialized());
         let fits = peer.incoming.as_ref().is_some_and(|incoming| incoming.id == id && incoming.next == chunks);
         let head = Installing::decode(head).ok().filter(|head| {
             fits && head.chunks == chunks && self.is_of_use(range, head) && self.has_no_overlap(range, head)
@@ -135,14 +144,23 @@ impl Receiver<'_> {
         if incoming.is_ready {
             return self.offer_snapshot(range, from, id, accept);
         }
+        let spans = head.identity.descriptor.spans.clone();
         if incoming.head.replace(head).is_some() {
             // The message was repeated while the flush is under way.
             return self.replicas.enqueue(range, from, &PeerMessage::Received { id, next: BUSY });
         }
+        let needs_flush = is_initialized || !outlived.is_empty() || incoming.has_unlogged_chunks;
         (incoming.outlived, incoming.span_version) = (outlived, span_version);
         let (waiter, flushed) = oneshot::channel();
-        // The flush must cover the queued removal of a replica that had these keys.
-        self.replicas.writer.after_queued(|replicas| replicas.flushes.request().waiters.push(waiter));
+        // The queue may have the removal of a replica that had these keys.
+        self.replicas.writer.after_queued(move |replicas| {
+            if needs_flush || replicas.flushes.are_vacated(&spans) {
+                replicas.flushes.request().waiters.push(waiter);
+            } else {
+                probe!("snapshot_needed_no_flush");
+                let _stopped = waiter.send(());
+            }
+        });
         let inbox = self.replicas.shared.inbox.clone();
         self.replicas.shared.env.spawn("flush before a snapshot", async move {
             if flushed.await.is_ok() {
@@ -159,7 +177,8 @@ impl Receiver<'_> {
         // The flush may have missed a removal, or a split or merge of this replica. A crash would undo it beside the snapshot.
         let (outlived, span_version) = (incoming.outlived.clone(), incoming.span_version);
         let has_changed = self.replicas.outlived_by(&head.identity.descriptor).unwrap_or_default() != outlived
-            || self.replicas.peers[&range].descriptor().epoch.span != span_version;
+            || self.replicas.peers[&range].descriptor().epoch.span != span_version
+            || self.replicas.flushes.are_vacated(&head.identity.descriptor.spans);
         if has_changed || !self.is_of_use(range, &head) || !self.has_no_overlap(range, &head) {
             return self.decline(range, from, id);
         }
@@ -272,6 +291,7 @@ pub fn installed(replicas: &mut Replicas, range: RangeId, outcome: storage::Resu
     assert!(installing.index >= peer.applied.index, "a snapshot never moves the applied index back");
     // A crash before the next flush installs the snapshot again. For a new replica, that flush only frees the chunks.
     if peer.is_initialized() {
+        replicas.flushes.note_vacated(peer.descriptor().spans.difference(&installing.identity.descriptor.spans));
         replicas.flushes.request();
     } else if installing.chunks > 1 {
         replicas.flushes.expect();
@@ -294,69 +314,4 @@ pub fn installed(replicas: &mut Replicas, range: RangeId, outcome: storage::Resu
         replicas.quarantine(range, &defect);
     }
     replicas.mark_dirty(range);
-}
-
-/// Skips the families in which a span is empty. A range deletion would slow their reads down, and cost a file at the next flush.
-/// Returns true if it has deleted anything.
-fn clear(engine: &dyn Engine, spans: Option<&SpanSet>) -> storage::Result<bool> {
-    let Some(spans) = spans.filter(|_| !env::sabotage("keep_what_a_snapshot_replaces")) else { return Ok(false) };
-    let (mut all, mut batch, snapshot) = (Batch::new(), Batch::new(), engine.snapshot());
-    state::clear_data(&mut all, spans);
-    for operation in all.operations() {
-        let Operation::DeleteRange { family, start, end } = operation else {
-            unreachable!("a span is cleared by ranges")
-        };
-        let mut entries = snapshot.iter(*family, start, end);
-        if entries.seek(start).is_err() || entries.valid() {
-            batch.delete_range(*family, start.clone(), end.clone());
-        }
-    }
-    engine.write(&batch, Durability::Unlogged)?;
-    Ok(!batch.is_empty())
-}
-
-/// Clears the old and the new spans, and copies the chunks into place. After an interruption it is repeated from the
-/// start.
-pub fn install_chunks(shared: &Shared, installing: &Installing, old_spans: Option<&SpanSet>) -> storage::Result<()> {
-    let (engine, range) = (&*shared.engine, installing.identity.descriptor.id);
-    let has_deleted = clear(engine, old_spans)? | clear(engine, Some(&installing.identity.descriptor.spans))?;
-    copy_chunks(shared, installing, has_deleted)?;
-    let mut batch = Batch::new();
-    state::put_identity(&mut batch, &installing.identity);
-    state::put_applied(&mut batch, range, &installing.applied);
-    if !env::sabotage("leave_metadata_out_of_snapshots") {
-        state::replace_metadata(&mut batch, range, &installing.metadata_entries);
-    }
-    state::clear_installing(&mut batch, range);
-    engine.write(&batch, Durability::Unlogged)
-}
-
-/// Chunks have the versions first and in order, so these are ingested as runs.
-fn copy_chunks(shared: &Shared, installing: &Installing, mut has_unflushed_deletion: bool) -> storage::Result<()> {
-    let engine = &*shared.engine;
-    let (range, spans) = (installing.identity.descriptor.id, &installing.identity.descriptor.spans);
-    let mut run = Batch::new();
-    for number in 0..installing.chunks {
-        let missing = || storage::Error::Corrupt(format!("part {number} of a snapshot of {range} is missing"));
-        let chunk = state::chunk(engine, range, number)?.ok_or_else(missing)?;
-        let mut batch = Batch::new();
-        mvcc::import_chunk(&chunk, spans, &mut batch)?;
-        if batch.operations().iter().all(|operation| operation.family() == Family::Data) {
-            run.append(batch);
-        } else {
-            engine.write(&batch, Durability::Unlogged)?;
-        }
-        if run.bytes() >= RUN_BYTES {
-            // A file cannot be ingested beside the unflushed deletion that has cleared the span.
-            if std::mem::take(&mut has_unflushed_deletion) {
-                engine.flush()?;
-            }
-            shared.ingest(std::mem::take(&mut run).into())?;
-        }
-        if engine.is_stalled() {
-            // Writes do not wait by themselves, so the memtables would grow without a limit.
-            engine.flush()?;
-        }
-    }
-    shared.ingest(run.into())
 }

@@ -86,10 +86,11 @@ impl Transfers {
             Some((head, outgoing.state, peer.node_of(to)?))
         });
         // The copies of another region must leave a slot for the snapshots that restore a voter.
+        let is_optional = has_all_voters(peer);
         let must_wait = replicas.shared.has_far_readers.load(Ordering::Relaxed)
             && self.large.len() + 1 >= LARGE_TRANSFERS_MAX
             && is_large(&replicas.shared, peer.applied.bytes)
-            && has_all_voters(peer);
+            && is_optional;
         let may_go = |node: NodeId| {
             let has_space = range == SYSTEM_RANGE || !replicas.shared.disk_space.is_low(node);
             has_space && self.has_capacity() && !must_wait
@@ -99,7 +100,8 @@ impl Transfers {
             return replicas.mark_dirty(range);
         };
         peer.snapshots_sent.insert(to, SentSnapshot { index: head.index, backlog: None });
-        self.start(&replicas.shared, peer.replica.id, node, head, Arc::from(state), accept);
+        let transfer = Transfer { is_optional, ..self.start(&replicas.shared, peer.replica.id, node, head) };
+        replicas.shared.env.spawn("snapshot", transfer.run(Arc::from(state), accept));
         self.allow_snapshots(replicas);
     }
 
@@ -139,16 +141,8 @@ impl Transfers {
         self.active.len() < TRANSFERS_MAX && self.large.len() < LARGE_TRANSFERS_MAX
     }
 
-    /// Sends `state` in the background, followed by raft's message `accept`. It ends with [`Input::SnapshotSent`].
-    fn start(
-        &mut self,
-        shared: &Arc<Shared>,
-        from: ReplicaId,
-        node: NodeId,
-        head: Installing,
-        state: Arc<dyn storage::Snapshot>,
-        accept: RaftMessage,
-    ) {
+    /// Registers a transfer, which the caller must run.
+    fn start(&mut self, shared: &Arc<Shared>, from: ReplicaId, node: NodeId, head: Installing) -> Transfer {
         assert!(self.has_capacity(), "the count of concurrent snapshots is limited");
         self.next_id += 1;
         // The random part distinguishes it from transfers before a restart, whose acknowledgements may still arrive.
@@ -164,7 +158,7 @@ impl Transfers {
             (head.identity.descriptor.id, (node, head.identity.replica), self.next_turn.clone());
         self.awaited.insert((range, to.1), id);
         tracing::info!(%range, to = %to.1, index = head.index, "sending a snapshot");
-        let transfer = Transfer {
+        Transfer {
             shared: shared.clone(),
             range,
             from,
@@ -175,8 +169,8 @@ impl Transfers {
             next_turn,
             streams,
             in_flight: VecDeque::new(),
-        };
-        shared.env.spawn("snapshot", transfer.run(state, accept));
+            is_optional: false,
+        }
     }
 
     pub fn acknowledge(&self, id: u64, next: Option<u64>) {
@@ -204,9 +198,12 @@ struct Transfer {
     streams: Arc<Semaphore>,
     /// The unacknowledged messages in order, each paired with the acknowledgement that covers it.
     in_flight: VecDeque<(u64, RaftEnvelope)>,
+    /// True if the range has all its voters, so that the transfer may yield to requests.
+    is_optional: bool,
 }
 
 impl Transfer {
+    /// Sends `state`, followed by raft's message `accept`. It ends with [`Input::SnapshotSent`].
     async fn run(mut self, state: Arc<dyn storage::Snapshot>, accept: RaftMessage) {
         let arrived = self.send_all(state, accept).await;
         let done = Input::SnapshotSent { range: self.range, to: self.to.1, id: self.id, arrived };
@@ -220,9 +217,10 @@ impl Transfer {
         let (mut number, part_bytes) = (0, self.shared.env.knobs().snapshot_part_bytes.min(self.bytes_a_second()));
         while let Some(at) = cursor {
             let (state, spans) = (state.clone(), spans.clone());
-            let exported = self.shared.env.blocking(move || mvcc::export_chunk(&*state, &spans, &at, part_bytes)).await;
+            let (env, began) = (&self.shared.env, self.shared.env.now());
+            let exported = env.blocking(move || mvcc::export_chunk(&*state, &spans, &at, part_bytes)).await;
             let Ok((data, next)) = exported else { return false };
-            self.take_turn(data.len()).await;
+            self.take_turn(data.len(), env.now().since(began)).await;
             self.send(&PeerMessage::Chunk { id: self.id, number, data }, number + 1);
             // The receiver declines a message that overtakes the first chunk, and an end that overtakes any.
             let allowed = if number == 0 || next.is_none() { 0 } else { WINDOW - 1 };
@@ -243,14 +241,15 @@ impl Transfer {
         usize::try_from(self.shared.env.knobs().snapshot_rate.get()).unwrap_or(usize::MAX)
     }
 
-    /// Waits for the rate limit. The wait is capped, so that a huge row does not make the receiver time out.
-    async fn take_turn(&self, bytes: usize) {
+    /// Waits for the turn of a chunk whose reading `took` so long. The wait is capped, so that the receiver does not time out.
+    async fn take_turn(&self, bytes: usize, took: Duration) {
         let (env, now) = (&self.shared.env, self.shared.env.now());
-        let takes = Duration::from_secs_f64(bytes as f64 / self.bytes_a_second() as f64).min(env.knobs().rpc_timeout);
+        let paced = if self.is_optional && env.is_saturated() { env.pace(took) } else { Duration::ZERO };
+        let takes = Duration::from_secs_f64(bytes as f64 / self.bytes_a_second() as f64).max(paced);
         let turn = {
             let mut next_turn = self.next_turn.lock();
-            let turn = now.max(*next_turn);
-            *next_turn = turn + takes;
+            let turn = (*next_turn).clamp(now, now + env.knobs().rpc_timeout * TRIES_MAX);
+            *next_turn = turn + takes.min(env.knobs().rpc_timeout);
             turn
         };
         if turn > now {

@@ -62,7 +62,9 @@ fn tick_peer(replicas: &mut Replicas, range: RangeId, now: Mono, stalled: bool, 
     let idle = is_alone && peer.leader_transfer.is_none();
     if !idle {
         let mut outcome = peer.tick(now, &mut |bound| env.random_below(bound));
-        peer.renew_lease_if_used();
+        if peer.renew_lease_if_used() && !replicas.shared.has_node_leases() {
+            peer.mark_active();
+        }
         if peer.consensus.misses_a_leader() && outcome.is_ok() && buggify!(&env, "campaigns_early", 0.1) {
             outcome = peer.consensus.campaign(now);
         }

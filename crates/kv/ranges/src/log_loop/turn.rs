@@ -28,7 +28,7 @@ impl Turn<'_> {
             RaftInput::Propose(proposal) => self.replicas.propose(proposal, Peer::propose),
             RaftInput::ProposeTogether(group) => self.colocated.add(group),
             RaftInput::Confirm { range, term, reply } => {
-                self.replicas.mark_active(range);
+                self.replicas.wake_for_read(range);
                 if let Some(peer) = self.replicas.touch(range) {
                     peer.confirm(term, reply);
                 }

@@ -14,9 +14,12 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering, fence};
 
+use env::sync::RwLock;
 use env::{LeaseEnd, LeaseTime, probe};
 use keyspace::{Epoch, NodeId};
 use tokio::sync::watch;
+
+use super::node_lease::NodeLease;
 
 /// The state under which a request was admitted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,7 +62,9 @@ pub struct Leadership {
     epoch_span: AtomicU64,
     sole_voter: AtomicBool,
     lease_end: LeaseEnd,
-    /// The term of `lease_end`. It changes only while there is no lease.
+    /// The lease while the range sleeps.
+    node_lease: RwLock<Option<NodeLease>>,
+    /// The term of both leases. It changes only while there is neither.
     lease_term: AtomicU64,
     /// True if a request has used the lease since its last renewal.
     lease_used: AtomicBool,
@@ -78,6 +83,7 @@ impl Leadership {
             epoch_span: AtomicU64::new(0),
             sole_voter: AtomicBool::new(false),
             lease_end: LeaseEnd::default(),
+            node_lease: RwLock::default(),
             lease_term: AtomicU64::new(0),
             lease_used: AtomicBool::new(false),
             view: watch::Sender::new(LeaderView::default()),
@@ -118,6 +124,7 @@ impl Leadership {
         let is_valid = self.may_be_leased() && {
             let now = clock();
             self.lease_end.get().is_some_and(|end| now.is_before(end) || env::sabotage("lease_without_end"))
+                || self.node_lease.read().as_ref().is_some_and(|lease| lease.is_valid(now))
         };
         if is_valid && !self.lease_used.load(Ordering::Relaxed) {
             self.lease_used.store(true, Ordering::Relaxed);
@@ -134,12 +141,13 @@ impl Leadership {
 
     /// True if this replica has a lease, which may have expired. Without one, a read must ask a quorum anyway.
     pub fn may_be_leased(&self) -> bool {
-        self.lease_end.get().is_some()
+        self.lease_end.get().is_some() || self.node_lease.read().is_some()
     }
 
     /// The term and the end of the lease, for monitoring.
     pub fn lease(&self) -> Option<(u64, LeaseTime)> {
-        self.lease_end.get().map(|end| (self.lease_term.load(Ordering::SeqCst), end))
+        let ends = self.lease_end.get().into_iter().chain(self.node_lease.read().as_ref().and_then(NodeLease::end));
+        ends.max_by_key(|end| end.mono).map(|end| (self.lease_term.load(Ordering::SeqCst), end))
     }
 
     pub fn view(&self) -> LeaderView {
@@ -174,16 +182,33 @@ impl Leadership {
 
     /// Extends the lease of `term` to `until`, after a quorum's confirmation.
     pub(crate) fn renew_lease(&self, term: u64, until: LeaseTime) {
-        if let Some((term_before, before)) = self.lease() {
-            assert_eq!(term_before, term, "a lease is void when its term is over");
-            assert!(before.mono <= until.mono, "the end of a lease moves forward only");
-        }
-        self.lease_term.store(term, Ordering::SeqCst);
+        self.begin_lease(term);
+        let moves_forward = self.lease_end.get().is_none_or(|before| before.mono <= until.mono);
+        assert!(moves_forward, "the end of a lease moves forward only");
         self.lease_end.set(until);
+    }
+
+    /// Lets the lease of `term` rest on other nodes' support, because the range has fallen asleep.
+    pub(crate) fn begin_node_lease(&self, term: u64, lease: NodeLease) {
+        assert!(lease.needed > 0, "a sole voter needs no lease");
+        self.begin_lease(term);
+        *self.node_lease.write() = Some(lease);
+    }
+
+    fn begin_lease(&self, term: u64) {
+        let had_lease = self.may_be_leased();
+        let term_before = self.lease_term.swap(term, Ordering::SeqCst);
+        assert!(!had_lease || term_before == term, "a lease is void when its term is over");
+    }
+
+    /// Must precede any new log entry, which ends the followers' pledges.
+    pub(crate) fn end_node_lease(&self) {
+        *self.node_lease.write() = None;
     }
 
     /// Drops the lease.
     pub(crate) fn void_lease(&self) {
+        self.end_node_lease();
         if self.lease_end.clear() {
             probe!("lease_voided");
         }

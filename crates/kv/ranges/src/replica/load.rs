@@ -101,8 +101,15 @@ struct Sampling {
     /// The mean distance between two points, derived from the last window. Zero samples every key.
     stride: u64,
     samples: Vec<Sample>,
-    /// The count of writes that the first node has forwarded to the second.
-    forwarded: BTreeMap<(NodeId, NodeId), u64>,
+    /// What the first node has forwarded to the second.
+    forwarded: BTreeMap<(NodeId, NodeId), Forwarded>,
+}
+
+#[derive(Debug, Default)]
+struct Forwarded {
+    statements: u64,
+    /// Those that the proxy has made for them.
+    requests: u64,
 }
 
 impl Load {
@@ -164,9 +171,12 @@ impl Load {
         self.timestamps.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Counts a statement that `proxy` is about to run for `gateway`.
-    pub fn note_forwarded(&self, gateway: NodeId, proxy: NodeId) {
-        *self.window.lock().forwarded.entry((gateway, proxy)).or_default() += 1;
+    /// Counts a statement that `proxy` is about to run for `gateway`, with so many requests.
+    pub fn note_forwarded(&self, gateway: NodeId, proxy: NodeId, requests: u64) {
+        let mut sampling = self.window.lock();
+        let forwarded = sampling.forwarded.entry((gateway, proxy)).or_default();
+        forwarded.statements += 1;
+        forwarded.requests += requests;
     }
 
     /// How long the range has been idle, according to the measurements.
@@ -217,21 +227,21 @@ impl Sampling {
     }
 }
 
-fn estimate(samples: &[Sample], forwarded: &BTreeMap<(NodeId, NodeId), u64>, mut timestamps: u64) -> Work {
+fn estimate(samples: &[Sample], forwarded: &BTreeMap<(NodeId, NodeId), Forwarded>, mut timestamps: u64) -> Work {
     let (mut leader, mut follower, mut gateways) = (0.0, 0.0, BTreeMap::<NodeId, f64>::new());
     for sample in samples {
         leader += sample.requests() * sample.cost.leader as f64;
         follower += sample.requests() * sample.cost.follower as f64;
         *gateways.entry(sample.gateway).or_default() += sample.requests() * sample.cost.hop as f64;
     }
-    for ((gateway, proxy), writes) in forwarded {
-        // A forwarded write locks its key and commits it. The proxy makes both requests because it leads, not as a gateway.
+    for ((gateway, proxy), Forwarded { statements, requests }) in forwarded {
+        // The proxy makes these requests because it leads, not as a gateway.
         let of_proxy = gateways.entry(*proxy).or_default();
-        let proxied = of_proxy.min((2 * HOP * writes) as f64);
+        let proxied = of_proxy.min((HOP * requests) as f64);
         *of_proxy -= proxied;
         leader += proxied;
-        *gateways.entry(*gateway).or_default() += (HOP * writes) as f64;
-        timestamps += writes;
+        *gateways.entry(*gateway).or_default() += (HOP * statements) as f64;
+        timestamps += statements;
     }
     Work {
         leader: leader.round() as u64,
@@ -279,7 +289,7 @@ mod tests {
         let (env, load) = (Env::os(), Load::default());
         load.note(&env, NodeId(1), Cost { leader: 215, follower: 155, hop: HOP, keys: 3 }, point, || None);
         load.note(&env, NodeId(1), READ, point, || None);
-        load.note_forwarded(NodeId(2), NodeId(1));
+        load.note_forwarded(NodeId(2), NodeId(1), 2);
         let window = load.take();
         assert_eq!(Vec::from_iter(window.samples.iter().map(|it| it.span.clone())), [0, 1, 2, 0].map(point));
         let gateways = vec![(NodeId(1), 0), (NodeId(2), HOP)];

@@ -8,6 +8,7 @@ pub mod intents;
 pub mod leadership;
 pub mod load;
 pub mod locks;
+pub mod node_lease;
 pub mod recent_writes;
 pub mod records;
 pub mod sequences;

@@ -24,9 +24,9 @@ impl Store {
     }
 
     /// Counts a write that this node runs for `gateway` as that node's load, so that the leader can follow it.
-    pub fn note_forwarded(&self, gateway: NodeId, key: &Key) {
+    pub fn note_forwarded(&self, gateway: NodeId, key: &Key, requests: u64) {
         if let Some(replica) = self.shared.replica_of(key).filter(|replica| replica.leadership.ticket().is_some()) {
-            replica.load.note_forwarded(gateway, self.shared.node);
+            replica.load.note_forwarded(gateway, self.shared.node, requests);
         }
     }
 

@@ -36,7 +36,7 @@ use crate::format::merging::Merging;
 use crate::format::state::{Applied, INITIAL_INDEX, INITIAL_TERM, Identity, Members};
 use crate::input::{Input, RaftInput};
 use crate::log_loop::{LogLoop, waiting_identity};
-use crate::peer_message::{carries_data, is_raft};
+use crate::peer_message::{carries_data, is_between_nodes, is_raft};
 use crate::replica::leadership::LeaderView;
 use crate::replica::{Replica, StatusMark};
 use crate::shared::{ClusterAccess, Shared, StoreConfig, stopping};
@@ -90,7 +90,13 @@ impl Store {
     }
 
     /// Queues messages from other replicas. Does not block.
-    pub fn raft(&self, envelopes: Vec<RaftEnvelope>) {
+    pub fn raft(&self, mut envelopes: Vec<RaftEnvelope>) {
+        for envelope in envelopes.extract_if(.., |envelope| is_between_nodes(&envelope.message)) {
+            self.shared.receive_from_node(envelope);
+        }
+        if envelopes.is_empty() {
+            return;
+        }
         if !self.shared.inflow.admit(&envelopes) {
             self.shared.metrics.messages_dropped.inc_by(envelopes.len() as u64);
             return;

@@ -41,6 +41,8 @@ pub struct World {
     lost_snapshots: Mutex<BTreeSet<RangeId>>,
     /// Appends to these nodes do not arrive; heartbeats do.
     lost_appends: Mutex<BTreeSet<NodeId>>,
+    /// Only the heartbeats between nodes reach or leave these nodes.
+    lost_range_messages: Mutex<BTreeSet<NodeId>>,
     /// The additional delay of the messages to the replicas on these nodes.
     latencies: Mutex<BTreeMap<NodeId, Duration>>,
     /// The delay of the responses to requests between nodes.
@@ -150,6 +152,8 @@ impl World {
         let mut random = self.random.lock();
         let is_lost = random.random_range(0..1000) < self.loss_permille.load(Ordering::SeqCst)
             || matches!(envelope.lane, Lane::Log | Lane::DeferredLog) && self.lost_appends.lock().contains(&to)
+            || envelope.range != RangeId(0)
+                && self.lost_range_messages.lock().iter().any(|node| [envelope.from.0, to].contains(node))
             || self.is_lost_part(envelope);
         let delay = Duration::from_micros(random.random_range(200..3_000));
         (!is_lost).then(|| delay + self.latencies.lock().get(&to).copied().unwrap_or_default())
@@ -247,6 +251,7 @@ impl Cluster {
             cut: Mutex::default(),
             lost_snapshots: Mutex::default(),
             lost_appends: Mutex::default(),
+            lost_range_messages: Mutex::default(),
             latencies: Mutex::default(),
             answers_take: Mutex::default(),
             clock: AtomicU64::new(1000),
@@ -468,6 +473,16 @@ impl Cluster {
     /// From now on appends to exactly these nodes are lost.
     pub fn lose_appends_to(&self, nodes: &[u64]) {
         *self.world.lost_appends.lock() = nodes.iter().copied().map(NodeId).collect();
+    }
+
+    /// From now on only the heartbeats between nodes reach or leave this node.
+    pub fn lose_range_messages_of(&self, node: u64) {
+        self.world.lost_range_messages.lock().insert(NodeId(node));
+    }
+
+    /// From now on nothing arrives in this direction.
+    pub fn cut_one_way(&self, from: u64, to: u64) {
+        self.world.cut.lock().insert((NodeId(from), NodeId(to)));
     }
 
     /// Delays the messages to the replicas on a node, as if it were in another region.
