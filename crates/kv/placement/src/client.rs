@@ -142,6 +142,14 @@ impl LeaderClient {
         }
     }
 
+    /// Sends a request to any node once, without a timeout. `None` if it has failed.
+    pub(crate) async fn ask_node(&self, node: NodeId, request: ClusterRequest) -> Option<ClusterReply> {
+        match self.0.network.call(node, Request::Cluster(request)).await {
+            Ok(Response::Cluster(reply)) => reply.ok(),
+            _ => None,
+        }
+    }
+
     /// Sends a request once. `None` if it has failed.
     async fn tell(&self, request: ClusterRequest) -> Option<ClusterReply> {
         let mut search = self.search(|| request.clone());

@@ -26,20 +26,30 @@ env::static_knobs! {
     PARTNER_HOPS: f64 = 4.0, in 0.0..=100.0;
     /// A leader moves for affinity only if the bonus rises by this load. The default is the bonus for about 17 requests per second.
     AFFINITY_MIN: f64 = 3_000.0, in 0.0..=1e9;
-    /// How long a new range's load must have been measured before its leader may move away from an overloaded node.
+    /// How long a new range's load must have been measured before its leader may leave an overloaded node, or a replica a saturated one.
     OBSERVED_BRIEFLY: Duration = Duration::from_millis(2_500), in Duration::ZERO..=HOUR;
     /// How long a range's load must have been measured before any other move, and how long a moved leader then stays.
     OBSERVED_FULLY: Duration = Duration::from_secs(10), in Duration::ZERO..=HOUR;
+    /// How long a load must have lasted before a replica is copied for it, unless the node is saturated.
+    LASTING: Duration = Duration::from_secs(120), in Duration::from_secs(1)..=HOUR;
+    /// Once a node is saturated, the share by which the nodes' measured processor times replace their estimated loads.
+    MEASURED_WEIGHT: f64 = 1.0, in 0.0..=1.0;
     /// The age at which the weight of a report in a range's load has decayed to 1/e.
     LOAD_DECAY: Duration = Duration::from_secs(10), in Duration::from_secs(1)..=HOUR;
     /// Two nodes count as balanced if their counts or sizes differ by less than this share of the mean.
     SPREAD_TOLERANCE: f64 = 0.06, in 0.01..=10.0;
     /// The most large replicas that move to one node at a time.
     ARRIVALS_MAX: usize = 4, in 1..=1_000;
+    /// The most replicas that a saturated node copies for balancing at a time.
+    DEPARTURES_MAX: usize = 3, in 1..=1_000;
     /// The most leader transfers for balancing in one plan.
     LEADER_MOVES_MAX: usize = 128, in 0..=100_000;
     /// The callers on a node that may each have a request for a timestamp of their own in flight. All others share one more.
     UNBATCHED_TIMESTAMPS: usize = 1, in 0..=1_000;
+    /// In a cluster of more live nodes, requests for timestamps pass through relays.
+    NODES_WITHOUT_RELAYS: usize = 16, in 0..=100_000;
+    /// How long a relay waits for the oracle's response before it sends another request.
+    RELAY_PACE: Duration = Duration::from_millis(1), in Duration::ZERO..=Duration::from_millis(100);
 }
 
 const HOUR: Duration = Duration::from_secs(3_600);

@@ -39,6 +39,7 @@ mod slow_nodes;
 mod system_range;
 mod timestamps;
 mod upgrade;
+mod usage;
 pub mod version;
 
 pub use client::{LeaderClient, Peers};
@@ -49,7 +50,7 @@ pub use loads::Load;
 pub use local_oracle::LocalOracle;
 pub use oracle::{ANNOUNCEMENT, Extension, Oracle, Taken};
 pub use placement::Placement;
-pub use registry::Registry;
+pub use registry::{Registry, members_digest};
 pub use replicas::{
     Action, Decision, Limits, REPLICAS, Regions, Situation, can_colocate, colocating_move, plan, why_it_stays,
 };

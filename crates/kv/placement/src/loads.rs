@@ -17,6 +17,8 @@ use crate::knobs;
 const SILENCE_MAX: Duration = Duration::from_secs(3);
 /// The load below which a range is forgotten.
 const LOAD_MIN: f64 = 0.1;
+/// The share of a steady load that its slow mean reaches after one time constant, rounded down.
+const LASTING_SHARE: f64 = 0.6;
 /// The most gateways, and the most partners, that are kept for a range.
 const SHARES_MAX: usize = 16;
 /// The share of a range's joint commits from which another range counts as its partner.
@@ -37,6 +39,8 @@ pub struct Load {
     /// For how long the range's current keys have been measured, and for how much of that time by the current leader.
     pub observed: Duration,
     pub led_for: Duration,
+    /// True if the load has been about as high for [`knobs::LASTING`].
+    pub is_lasting: bool,
 }
 
 impl Load {
@@ -96,6 +100,8 @@ struct Average {
     load: Load,
     /// The sum of the reports' weights, which approaches 1.
     weight: f64,
+    /// The leader's load, smoothed over [`knobs::LASTING`] from zero on.
+    slow_mean: f64,
     as_of: Mono,
     leader: NodeId,
     span_version: u64,
@@ -105,12 +111,12 @@ struct Average {
 impl Average {
     /// The factor by which the load has faded, if the range was idle from the last report until `until` before `now`.
     fn fading(&self, now: Mono, until: Duration) -> f64 {
-        decay(now.since(self.as_of).saturating_sub(until + SILENCE_MAX))
+        decay(now.since(self.as_of).saturating_sub(until + SILENCE_MAX), knobs::LOAD_DECAY.get())
     }
 }
 
-fn decay(age: Duration) -> f64 {
-    (-age.div_duration_f64(knobs::LOAD_DECAY.get())).exp()
+pub(crate) fn decay(age: Duration, time_constant: Duration) -> f64 {
+    (-age.div_duration_f64(time_constant)).exp()
 }
 
 impl Loads {
@@ -123,8 +129,10 @@ impl Loads {
             if span_version > average.span_version {
                 *average = Average::default();
             }
-            let kept = average.weight * decay(during);
-            let weight = kept + 1.0 - decay(during);
+            let [fast, slow] = [knobs::LOAD_DECAY.get(), knobs::LASTING.get()].map(|time| decay(during, time));
+            let kept = average.weight * fast;
+            let weight = kept + 1.0 - fast;
+            let slow_mean = slow * average.slow_mean + (1.0 - slow) * work.leader as f64 / during.as_secs_f64();
             let faded = average.fading(now, during);
             average.load.scale(faded * kept / weight);
             let partner = |(anchor, commits): &(Key, u64)| Some((directory.locate(anchor)?.descriptor.id, *commits));
@@ -133,7 +141,8 @@ impl Loads {
             let mut load = std::mem::take(&mut average.load);
             load.observed = load.observed.saturating_add(during);
             load.led_for = if average.leader == leader { load.led_for.saturating_add(during) } else { during };
-            *average = Average { load, weight, as_of: now, leader, span_version, ascending };
+            load.is_lasting = slow_mean >= LASTING_SHARE * load.leader && load.observed >= knobs::LASTING.get();
+            *average = Average { load, weight, slow_mean, as_of: now, leader, span_version, ascending };
         }
     }
 
@@ -149,7 +158,7 @@ impl Loads {
             let joint: f64 = load.partners.iter().map(|(_, commits)| commits).sum();
             load.partners.retain(|(_, commits)| *commits >= PARTNER_SHARE_MIN * joint);
             if entry.descriptor.epoch.span != average.span_version {
-                (load.observed, load.led_for) = Default::default();
+                (load.observed, load.led_for, load.is_lasting) = Default::default();
             } else if entry.leader.is_none_or(|(_, leader)| leader != average.leader) {
                 load.led_for = Duration::ZERO;
             }
@@ -228,6 +237,20 @@ mod tests {
         assert_eq!(loads.current(&directory, second(218))[&RANGE].leader.round(), 184.0);
         loads.forget_the_idle(second(300));
         assert!(loads.current(&directory, second(300)).is_empty());
+    }
+
+    #[test]
+    fn a_burst_is_no_lasting_load() {
+        let (mut loads, directory, mut at) = (Loads::default(), directory(), 0);
+        let mut is_lasting_after = |(seconds, work)| {
+            for _ in 0..seconds {
+                at += 1;
+                loads.add(NodeId(1), vec![report(1, 1, work)], &directory, second(at));
+            }
+            loads.current(&directory, second(at))[&RANGE].is_lasting
+        };
+        let phases = [(100, 100), (500, 100), (60, 5_000), (60, 5_000)];
+        assert_eq!(phases.map(&mut is_lasting_after), [false, true, false, true]);
     }
 
     #[test]

@@ -17,15 +17,18 @@ use env::sync::Mutex;
 use env::{BoxFuture, Env, Mono};
 use keyspace::{Key, NodeId, PlacementRules, RangeId, SYSTEM_RANGE, Span, SpanSet};
 use rpc::cluster::{
-    ClusterReply, ClusterRequest, ClusterResponse, ClusterState, ManualMove, NodeMode, PlacementLine, Versions,
+    ClusterReply, ClusterRequest, ClusterResponse, ClusterState, ManualMove, NodeMode, NodeStatus, PlacementLine,
+    Versions,
 };
 use rpc::leader::queue_briefly;
+use rpc::load::NodeUsage;
 use rpc::retention::Hold;
 use rpc::{KvError, KvResult, Network};
 use tokio::sync::{Notify, watch};
 
-use crate::registry::LastTimestamps;
+use crate::registry::{LastTimestamps, members_digest};
 use crate::replicas::Regions;
+use crate::timestamps::TIMESTAMPS_MAX;
 use crate::{LeaderClient, LocalOracle, Peers, SystemRange, TimestampClient};
 use leading::Leading;
 
@@ -43,9 +46,6 @@ const BEGIN_ATTEMPTS: u32 = 40;
 
 /// The count of decisions that the placement log keeps.
 const LOG_LENGTH: usize = 1000;
-
-/// The most timestamps in one response.
-const TIMESTAMPS_MAX: u32 = 1 << 20;
 
 /// One per node. Cheap to clone.
 #[derive(Clone)]
@@ -86,7 +86,7 @@ impl Placement {
     ) -> Placement {
         let oracle = Arc::new(LocalOracle::new(env.clone(), range.clone()));
         let leader = LeaderClient::new(env.clone(), network.clone(), peers.clone(), range.clone());
-        let timestamps = TimestampClient::new(env.clone(), oracle.clone(), leader.clone());
+        let timestamps = TimestampClient::new(env.clone(), node, oracle.clone(), leader.clone());
         let (leading, log, update, stopping) =
             (Mutex::default(), Mutex::default(), Notify::new(), watch::Sender::new(false));
         Placement(Arc::new(Shared {
@@ -188,15 +188,17 @@ impl Placement {
 impl Shared {
     async fn response(self: &Arc<Self>, from: NodeId, request: ClusterRequest) -> ClusterResponse {
         match request {
-            ClusterRequest::Timestamps { count } if count <= TIMESTAMPS_MAX => {
-                let reply = self.oracle.timestamps(count).await?;
-                let mut last_timestamps = self.last_timestamps.lock();
-                let last = last_timestamps.entry(from).or_default();
-                *last = (reply.first.max(last.0), self.env.now());
-                Ok(ClusterReply::Timestamps(reply))
-            }
-            ClusterRequest::Timestamps { .. } => {
+            ClusterRequest::Timestamps { count }
+            | ClusterRequest::TimestampsFor { count, .. }
+            | ClusterRequest::RelayTimestamps { count }
+                if count > TIMESTAMPS_MAX =>
+            {
                 Err(KvError::NotSupported { what: "so many timestamps at once".into() })
+            }
+            ClusterRequest::Timestamps { count } => self.issue_timestamps(count, &[from]).await,
+            ClusterRequest::TimestampsFor { count, nodes } => self.issue_timestamps(count, &nodes).await,
+            ClusterRequest::RelayTimestamps { count } => {
+                self.timestamps.relay(from, count).await.map(ClusterReply::Timestamps)
             }
             ClusterRequest::AnnounceCatalogChange { txn } => self.oracle.announce(txn).map(|()| ClusterReply::Done),
             ClusterRequest::AllocateIds { kind, count } => {
@@ -209,10 +211,14 @@ impl Shared {
                 None if from == NodeId(0) => self.leader.ask(|| ClusterRequest::Join(request.clone())).await,
                 None => Err(self.not_leader()),
             },
-            ClusterRequest::Heartbeat(status) => {
-                let leading = self.must_lead()?;
-                let reply = leading.heartbeat(self, &status).await?;
-                self.notify_removed(status.node, leading.removed_replicas(&status));
+            ClusterRequest::Heartbeat(status) => self.heartbeat(&status, None).await,
+            ClusterRequest::DeltaHeartbeat { status, members, usage } => {
+                let mut reply = self.heartbeat(&status, usage).await?;
+                if let ClusterReply::Heartbeat { nodes, sessions_over, .. } = &mut reply
+                    && members == Some(members_digest(nodes, sessions_over, self.env.knobs().node_expiry))
+                {
+                    (*nodes, *sessions_over) = Default::default();
+                }
                 Ok(reply)
             }
             ClusterRequest::Locate { key } => {
@@ -276,6 +282,23 @@ impl Shared {
             }
             _ => Err(KvError::NotSupported { what: "a request for the node itself".into() }),
         }
+    }
+
+    async fn issue_timestamps(&self, count: u32, recipients: &[NodeId]) -> ClusterResponse {
+        let reply = self.oracle.timestamps(count).await?;
+        let (mut last_timestamps, now) = (self.last_timestamps.lock(), self.env.now());
+        for node in recipients {
+            let last = last_timestamps.entry(*node).or_default();
+            *last = (reply.first.max(last.0), now);
+        }
+        Ok(ClusterReply::Timestamps(reply))
+    }
+
+    async fn heartbeat(self: &Arc<Self>, status: &NodeStatus, usage: Option<NodeUsage>) -> ClusterResponse {
+        let leading = self.must_lead()?;
+        let reply = leading.heartbeat(self, status, usage).await?;
+        self.notify_removed(status.node, leading.removed_replicas(status));
+        Ok(reply)
     }
 
     /// The cluster's state, in which every node that is not live has been declared dead durably. Table locks skip such a node.

@@ -10,6 +10,7 @@
 //! A node that an offline recovery has excluded is no longer a member, and can never rejoin under its old id.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -132,6 +133,16 @@ fn raise(deaths: &mut BTreeMap<NodeId, Timestamp>, node: NodeId, before: Timesta
 
 fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// Identifies the lists in the response to a heartbeat, apart from how long each node has been silent.
+pub fn members_digest(nodes: &[NodeInfo], sessions_over: &[(NodeId, Timestamp)], expiry: Duration) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    for info @ NodeInfo { node, rpc_address, sql_address, http_address, live, silent_ms: _ } in nodes {
+        (node, rpc_address, sql_address, http_address, live, info.responds(expiry)).hash(&mut hasher);
+    }
+    sessions_over.hash(&mut hasher);
+    hasher.finish()
 }
 
 impl Registry {

@@ -18,13 +18,17 @@
 //!   (`leaders`, `spread`), as long as no range's placement gets worse.
 //!
 //! Every action has a reason, for the placement log. A range gets at most one action at a time, and each is derived
-//! from the current reports, so a lost or repeated action is harmless. The planner keeps no state: a leftover learner
-//! is either used or removed.
+//! from the current reports, so a lost or repeated action is harmless. The planner keeps no state. Its caller records the
+//! moves that have begun (`moves`).
 
 mod colocation;
+mod copysets;
+mod decision;
 mod leaders;
 mod load_model;
 mod load_moves;
+mod move_steps;
+mod moves;
 mod node_model;
 mod non_voters;
 mod regions;
@@ -33,7 +37,6 @@ mod topology;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::time::Duration;
 
 use keyspace::{Locality, NodeId, PlacementRules, RangeId, SYSTEM_RANGE, Span};
@@ -44,8 +47,11 @@ use rpc::range::{ReplicaDescriptor, ReplicaRole};
 use crate::directory::{Directory, Entry};
 use crate::knobs;
 use crate::loads::{Load, NodeLoads};
+use crate::usage::Usages;
 pub(crate) use colocation::Alignments;
 pub use colocation::{can_colocate, colocating_move};
+pub use decision::{Action, Decision, Replaced};
+pub use moves::Moves;
 use node_model::NodeModel;
 use non_voters::without_non_voters;
 pub use regions::Regions;
@@ -56,72 +62,6 @@ pub(crate) use topology::{first_rules, rules_for};
 pub const REPLICAS: usize = 3;
 /// The voters of the system range, if there are enough nodes.
 pub const SYSTEM_REPLICAS: usize = 5;
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Decision {
-    pub range: RangeId,
-    /// The range's leader, which executes the action.
-    pub leader: NodeId,
-    pub action: Action,
-    pub why: String,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Action {
-    /// A new replica on this node, as a learner.
-    AddLearner {
-        node: NodeId,
-    },
-    /// One joint change of the voters.
-    Change {
-        promote: Vec<ReplicaDescriptor>,
-        demote: Vec<ReplicaDescriptor>,
-        remove: Vec<ReplicaDescriptor>,
-    },
-    TransferLeader {
-        to: NodeId,
-    },
-}
-
-impl Action {
-    fn replace(remove: Vec<ReplicaDescriptor>, promote: Vec<ReplicaDescriptor>) -> Action {
-        Action::Change { promote, demote: Vec::new(), remove }
-    }
-
-    fn remove(replicas: Vec<ReplicaDescriptor>) -> Action {
-        Action::replace(replicas, Vec::new())
-    }
-}
-
-impl fmt::Display for Decision {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}, because {}", self.range, self.action, self.why)
-    }
-}
-
-impl fmt::Display for Action {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let nodes = |replicas: &[ReplicaDescriptor]| {
-            replicas.iter().map(|replica| replica.node.to_string()).collect::<Vec<_>>().join(" and ")
-        };
-        match self {
-            Action::AddLearner { node } => write!(f, "add a learner on {node}"),
-            Action::Change { promote, demote, remove }
-                if demote.is_empty() && !promote.is_empty() && !remove.is_empty() =>
-            {
-                write!(f, "replace {} with {}", nodes(remove), nodes(promote))
-            }
-            Action::Change { promote, demote, remove } => {
-                let steps = [("promote", promote), ("demote", demote), ("remove the replica on", remove)];
-                let steps = steps.iter().filter(|(_, replicas)| !replicas.is_empty());
-                f.write_str(
-                    &Vec::from_iter(steps.map(|(verb, replicas)| format!("{verb} {}", nodes(replicas)))).join(", and "),
-                )
-            }
-            Action::TransferLeader { to } => write!(f, "move the leader to {to}"),
-        }
-    }
-}
 
 /// The inputs of a plan.
 pub struct Situation<'a> {
@@ -144,8 +84,10 @@ pub struct Situation<'a> {
     pub directory: &'a Directory,
     /// The recent loads of the ranges in use.
     pub loads: &'a BTreeMap<RangeId, Load>,
+    pub usages: &'a Usages,
     /// The silence after which a node's replicas are replaced.
     pub repair_after: Duration,
+    pub moves: &'a Moves,
     /// Manual replica moves, from the first node to the second.
     pub manual_moves: &'a BTreeMap<RangeId, (NodeId, NodeId)>,
     /// Manually placed ranges, which are repaired but not balanced.
@@ -216,7 +158,8 @@ pub fn plan(situation: &Situation<'_>) -> Vec<Decision> {
 /// True if the decision copies keys to a node that their table's constraints exclude (protocol.md, rule 76). The other steps know
 /// no rules for a range that is yet to be split, and follow an alignment for a merge wherever it leads.
 fn breaks_constraints(situation: &Situation<'_>, decision: &Decision) -> bool {
-    let (Action::AddLearner { node }, Some(entry)) = (&decision.action, situation.directory.get(decision.range)) else {
+    let (Action::AddLearner { node, .. }, Some(entry)) = (&decision.action, situation.directory.get(decision.range))
+    else {
         return false;
     };
     let locality = situation.localities.get(node).cloned().unwrap_or_default();
@@ -226,7 +169,7 @@ fn breaks_constraints(situation: &Situation<'_>, decision: &Decision) -> bool {
 
 fn plan_voters(situation: &Situation<'_>) -> Vec<Decision> {
     let mut model = NodeModel::new(situation);
-    model.resume_load_moves();
+    model.anticipate_moves();
     let mut decisions = Vec::new();
     let mut busy = BTreeSet::new();
     for entry in situation.directory.entries() {
@@ -384,7 +327,7 @@ impl NodeModel<'_> {
                 Some(lost) if voters.len() >= wanted => self.drain_reason(lost.node),
                 _ => format!("it has {kept} of {wanted} replicas"),
             };
-            return Some((Action::AddLearner { node }, why));
+            return Some((Action::add_learner(node), why));
         }
         self.manual_move(entry, leader, &voters, &learners, &ready)
     }
@@ -437,25 +380,29 @@ impl NodeModel<'_> {
             return self.replace(entry, leader, old, *new, why());
         }
         let is_there = voters.iter().chain(learners).any(|replica| replica.node == to);
-        (!is_there && self.is_open(to)).then(|| (Action::AddLearner { node: to }, why()))
+        (!is_there && self.is_open(to)).then(|| (Action::add_learner(to), why()))
     }
 
-    /// Handles surplus learners, which belong to a balancing move that has caught up or is no longer wanted.
+    /// Continues the move of a range that has all its voters, and uses or removes a learner that belongs to none.
     fn surplus(&self, entry: &Entry, leader: NodeId) -> Step {
-        let Members { voters, learners, ready } = self.members(entry);
+        let members = self.members(entry);
+        let Members { voters, learners, ready } = &members;
         let is_whole = voters.len() == self.wanted(entry) && voters.iter().all(|voter| !self.must_drain(voter.node));
-        if !is_whole || learners.is_empty() || self.situation.manual_moves.contains_key(&entry.descriptor.id) {
+        if !is_whole || self.situation.manual_moves.contains_key(&entry.descriptor.id) {
             return None;
         }
+        if let Some(begun) = self.move_of(entry) {
+            return self.continue_move(entry, leader, begun, &members);
+        }
+        let remove =
+            |learner| Some((Action::remove(vec![learner]), format!("{0} of {0} vote without it", voters.len())));
         let Some(&learner) = ready.first() else {
-            let is_inherited = self.is_inherited(entry, &voters, learners[0].node);
-            return is_inherited
-                .then(|| (Action::remove(vec![learners[0]]), format!("{leader} is too busy to copy it")));
+            // The learner may be the replacement of a voter whose death this leader of the system range has yet to notice.
+            let is_spare = self.situation.may_balance && voters.iter().all(|voter| self.is_live(voter.node));
+            return remove(*learners.first().filter(|_| is_spare)?);
         };
-        let (leaves, after) = self.leaver(entry, &voters, learner.node)?;
-        let is_close = |voter: &ReplicaDescriptor| voter.node == leader || entry.caught_up.contains(&voter.replica);
-        if !voters.iter().all(|voter| voter.replica == leaves.replica || is_close(voter)) {
-            // The voter to remove may be part of a bare majority, so wait.
+        let (leaves, after) = self.leaver(entry, voters, learner.node)?;
+        if !self.may_replace(entry, leader, voters, leaves) {
             return None;
         }
         let before = self.topology.penalty(entry.descriptor.id, voters.iter().map(|voter| voter.node));
@@ -463,19 +410,21 @@ impl NodeModel<'_> {
             let why = self.why_moved(entry, leaves.node, before, after);
             return self.replace(entry, leader, leaves, learner, why);
         }
-        if after == before && self.leaves_for_load(entry, leaves.node) {
-            return self.replace(entry, leader, leaves, learner, "that lowers the load".to_owned());
-        }
         let is_fuller = self.relief(leaves.node, entry.size_bytes) >= self.relief(learner.node, entry.size_bytes);
         if after == before && is_fuller {
             let why = format!("{} is fuller", leaves.node);
             return self.replace(entry, leader, leaves, learner, why);
         }
-        Some((Action::remove(vec![learner]), format!("{} of {} vote without it", voters.len(), voters.len())))
+        remove(learner)
     }
 
-    /// The voter that a learner should replace: the one whose removal gives the best placement, and among those the one
-    /// that the load calls for, or else the fullest whose move would not be undone. Also returns the resulting misfit.
+    /// False while another voter lags, because `old` may then be part of a bare majority.
+    fn may_replace(&self, entry: &Entry, leader: NodeId, voters: &[ReplicaDescriptor], old: ReplicaDescriptor) -> bool {
+        voters.iter().all(|voter| *voter == old || voter.node == leader || entry.caught_up.contains(&voter.replica))
+    }
+
+    /// The voter that a leftover learner should replace: the one whose removal gives the best placement, and among those the
+    /// fullest whose move would not be undone. Also returns the resulting misfit.
     fn leaver(
         &self,
         entry: &Entry,
@@ -486,9 +435,8 @@ impl NodeModel<'_> {
             |voter: &ReplicaDescriptor| self.topology.penalty(entry.descriptor.id, after_move(voters, voter.node, new));
         let leaves = voters.iter().max_by_key(|voter| {
             let relief = self.relief(voter.node, entry.size_bytes);
-            let is_for_load = self.leaves_for_load(entry, voter.node);
             let lasts = relief >= self.relief(new, entry.size_bytes) && !self.would_undo_move(entry, voter.node, new);
-            (Reverse(after(voter)), is_for_load, !leads_all(entry, voter.node), lasts, relief)
+            (Reverse(after(voter)), !leads_all(entry, voter.node), lasts, relief)
         })?;
         Some((*leaves, after(leaves)))
     }

@@ -1,7 +1,10 @@
 //! The path of timestamps from the oracle to transactions.
 //!
 //! If the oracle is local and is a sole voter or has a lease, a timestamp costs a few instructions. Otherwise one caller at a time
-//! sends its own request. The others share requests, of which one is in flight at a time.
+//! sends its own request. The others share requests, of which one is in flight at a time. In a large cluster, a busy node sends them
+//! through a [`relay`].
+
+mod relay;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -10,13 +13,14 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use env::sync::Mutex;
-use env::{Env, Mono};
-use keyspace::{Timestamp, TxnId};
+use env::{Env, Mono, buggify};
+use keyspace::{Locality, NodeId, Timestamp, TxnId};
 use rpc::cluster::{ClusterReply, ClusterRequest, TimestampReply};
 use rpc::fetch_log::FetchLog;
 use rpc::{KvError, KvResult};
 use tokio::sync::{Semaphore, oneshot};
 
+use self::relay::Relay;
 use crate::{LeaderClient, LocalOracle, knobs};
 
 /// The source of timestamps for one node's transactions. Cheap to clone.
@@ -25,8 +29,11 @@ pub struct TimestampClient(Arc<Shared>);
 
 struct Shared {
     env: Env,
+    node: NodeId,
     local: Arc<LocalOracle>,
     leader: LeaderClient,
+    relay: Arc<Relay>,
+    route: Mutex<Route>,
     /// Held by the caller that sends its own request, which saves it two task switches.
     unbatched: Semaphore,
     queue: Mutex<Queue>,
@@ -43,15 +50,54 @@ struct Queue {
     in_flight: bool,
 }
 
+/// What decides whether a request goes through a relay.
+#[derive(Default)]
+struct Route {
+    /// Empty in a small cluster.
+    group: Vec<NodeId>,
+    /// A recent timestamp.
+    latest: Timestamp,
+    /// A relay has failed, and requests go to the oracle until this time.
+    direct_until: Mono,
+}
+
+/// The most timestamps in one response.
+pub(crate) const TIMESTAMPS_MAX: u32 = 1 << 20;
+/// How long a node waits for its relay.
+const RELAY_TIMEOUT: Duration = Duration::from_millis(250);
+/// After this time without a timestamp, a request goes to the oracle. So few of them would not share a relay's.
+const QUIET: Duration = Duration::from_millis(100);
+
 /// The most timestamps in one request, which is far more than a node has waiters.
 const BATCH_MAX: usize = 8192;
 
 impl TimestampClient {
-    pub fn new(env: Env, local: Arc<LocalOracle>, leader: LeaderClient) -> TimestampClient {
-        let (queue, log) = Default::default();
-        let (unbatched, unanswered_since) =
-            (Semaphore::new(knobs::UNBATCHED_TIMESTAMPS.get()), AtomicU64::new(ANSWERED));
-        TimestampClient(Arc::new(Shared { env, local, leader, unbatched, queue, log, unanswered_since }))
+    pub fn new(env: Env, node: NodeId, local: Arc<LocalOracle>, leader: LeaderClient) -> TimestampClient {
+        TimestampClient(Arc::new(Shared {
+            relay: Arc::new(Relay::new(env.clone(), leader.clone())),
+            route: Mutex::default(),
+            unbatched: Semaphore::new(knobs::UNBATCHED_TIMESTAMPS.get()),
+            queue: Mutex::default(),
+            log: Arc::default(),
+            unanswered_since: AtomicU64::new(ANSWERED),
+            env,
+            node,
+            local,
+            leader,
+        }))
+    }
+
+    /// Finds this node's group among the `live` nodes, which ascend. The cluster must have version 10.
+    pub fn choose_relays(&self, mut live: Vec<NodeId>, localities: &[(NodeId, Locality)]) {
+        let Shared { env, node, leader, route, .. } = &*self.0;
+        let is_large = live.len() > knobs::NODES_WITHOUT_RELAYS.get() || buggify!(env, "few_nodes_use_relays", 0.8);
+        live.retain(|other| is_large && Some(*other) != leader.leader());
+        route.lock().group = relay::group_of(*node, &live, localities);
+    }
+
+    /// Serves [`ClusterRequest::RelayTimestamps`].
+    pub(crate) async fn relay(&self, from: NodeId, count: u32) -> KvResult<TimestampReply> {
+        self.0.relay.fetch(from, count).await
     }
 
     /// The requests that this client has sent.
@@ -144,15 +190,40 @@ impl Shared {
     async fn fetch(&self, callers: u32) -> KvResult<TimestampReply> {
         let (count, fetch) = (callers * Timestamp::SPACING, self.log.begin());
         self.unanswered_since.fetch_min(self.env.now().0, Relaxed);
-        match self.leader.ask(|| ClusterRequest::Timestamps { count }).await? {
+        let relayed = match self.next_relay() {
+            Some(relay) => Box::pin(self.ask_relay(relay, count)).await,
+            None => None,
+        };
+        let reply = match relayed {
+            Some(reply) => reply,
+            None => self.leader.ask(|| ClusterRequest::Timestamps { count }).await?,
+        };
+        match reply {
             ClusterReply::Timestamps(reply) if reply.count == count => {
                 self.log.finish(fetch, reply.first);
                 self.log.note_response(self.env.now());
+                self.route.lock().latest = reply.first;
                 self.note_answer();
                 Ok(reply)
             }
             _ => Err(KvError::OracleUnavailable),
         }
+    }
+
+    fn next_relay(&self) -> Option<NodeId> {
+        let route = self.route.lock();
+        let (relay, now) = (relay::relay_at(&route.group, route.latest)?, self.env.now());
+        (now >= route.direct_until && now.since(self.log.last_response()?) < QUIET).then_some(relay)
+    }
+
+    /// `None` if the relay has failed. Relays are then avoided for as long as a dead one could still count as live.
+    async fn ask_relay(&self, relay: NodeId, count: u32) -> Option<ClusterReply> {
+        let request = self.leader.ask_node(relay, ClusterRequest::RelayTimestamps { count });
+        let reply = self.env.timeout(RELAY_TIMEOUT, request).await.flatten();
+        if reply.is_none() {
+            self.route.lock().direct_until = self.env.now() + self.env.knobs().node_expiry;
+        }
+        reply
     }
 
     /// It writes only after a request, so that the callers of a local oracle do not contend for the cache line.

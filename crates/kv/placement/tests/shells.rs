@@ -530,6 +530,30 @@ async fn history_stops_expiring_while_the_first_expiry_may_be_stored() {
     assert_eq!([expired(None).await, expired(Some(Change::Expire(1))).await], [fixed; 2]);
 }
 
+#[tokio::test]
+async fn a_heartbeat_lists_the_members_only_after_a_change() {
+    let node_expiry = Duration::from_secs(3_600);
+    let cluster =
+        Cluster::new(&Env::new(Arc::new(Os::new()), Knobs { node_expiry, ..Knobs::default() }), &[VERSIONS; 2]);
+    cluster.elect(1).await;
+    let (leader, mut members) = (cluster.placements[0].leader(), None);
+    let mut listed = async |life: u64| {
+        let (life, replicas) = (Timestamp(life), vec![]);
+        let status =
+            NodeStatus { node: NodeId(1), info: info(1), replicas, life, oldest_read: None, versions: VERSIONS };
+        let heartbeat = || ClusterRequest::DeltaHeartbeat { status: Box::new(status.clone()), members, usage: None };
+        let reply = leader.ask(heartbeat).await.unwrap();
+        let ClusterReply::Heartbeat { nodes, sessions_over, .. } = reply else { panic!("{reply:?}") };
+        if !nodes.is_empty() {
+            members = Some(placement::members_digest(&nodes, &sessions_over, node_expiry));
+        }
+        (nodes.len(), sessions_over.len())
+    };
+    assert_eq!([listed(0).await, listed(0).await, listed(7).await, listed(7).await], [(1, 0), (0, 0), (1, 1), (0, 0)]);
+    leader.ask(join).await.unwrap();
+    assert_eq!([listed(7).await, listed(7).await], [(2, 1), (0, 0)]);
+}
+
 fn impatient() -> Env {
     let (node_heartbeat, node_expiry) = (Duration::from_millis(10), Duration::from_millis(200));
     Env::new(Arc::new(Os::new()), Knobs { node_heartbeat, node_expiry, ..Knobs::default() })

@@ -4,15 +4,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use env::sync::Mutex;
-use env::{BoxFuture, Env};
+use env::{BoxFuture, Env, Mono};
+use keyspace::cluster_version::V10;
 use keyspace::{Locality, NodeId, RangeId, ReplicaId, Timestamp};
 use placement::version::{offer, raised_offer};
-use placement::{Peers, Placement};
+use placement::{Peers, Placement, members_digest};
 use ranges::{StatusMark, Store};
 use rpc::cluster::{ClusterReply, ClusterRequest, NodeInfo, NodeStatus, ReplicaStatus, Versions};
 use rpc::disks::DiskReport;
+use rpc::load::NodeUsage;
 use rpc::{KvError, Transport};
 use storage::Engine;
 use tokio::sync::watch;
@@ -94,9 +97,13 @@ impl Heartbeat {
         let (env, leader) = (&self.env, self.placement.leader());
         let life = *self.contact.life.lock();
         let oldest_read = self.sessions.oldest_read().into_iter().chain([self.txn.report_oldest_read()]).min();
+        let (members, usage) = (reported.members.take_digest(), reported.usage.measure(env));
         let report = |versions: Versions, replicas: Vec<ReplicaStatus>| {
-            let (node, info) = (self.node, self.info.clone());
-            ClusterRequest::Heartbeat(NodeStatus { node, info, replicas, life, oldest_read, versions })
+            let status = NodeStatus { node: self.node, info: self.info.clone(), replicas, life, oldest_read, versions };
+            match self.contact.version() >= V10 {
+                true => ClusterRequest::DeltaHeartbeat { status: Box::new(status), members, usage },
+                false => ClusterRequest::Heartbeat(status),
+            }
         };
         // The lease starts with the attempt that is acknowledged.
         let renewal = Mutex::new(Renewal::default());
@@ -140,8 +147,14 @@ impl Heartbeat {
                     self.contact.last().is_some_and(|last| env.now().since(last) >= env.knobs().node_expiry / 2);
                 self.contact.note_response(env.now());
                 *self.contact.refusal.lock() = None;
-                let silent = nodes.iter().filter(|info| !info.live).map(|info| info.node);
-                self.store.learn_silent(silent.collect());
+                // The recipient is a member, so only a response without changes lists none.
+                if nodes.is_empty() {
+                    reported.members.digest = members;
+                } else {
+                    let digest = Some(members_digest(&nodes, &sessions_over, env.knobs().node_expiry));
+                    reported.members = KnownMembers { digest, heartbeats_left: FULL_REPORT_HEARTBEATS };
+                    self.store.learn_silent(nodes.iter().filter(|info| !info.live).map(|info| info.node).collect());
+                }
                 self.learn_version(version).await;
                 let mut was_dead = false;
                 for (node, before) in sessions_over {
@@ -159,7 +172,9 @@ impl Heartbeat {
                 if self.txn.lease().renew(renewal, was_dead) || was_silent {
                     self.contact.restored.notify_one();
                 }
-                self.learn(&nodes).await;
+                if !nodes.is_empty() {
+                    self.learn(&nodes).await;
+                }
             }
             Ok(_) => tracing::warn!("unexpected kind of response to a heartbeat"),
             Err(KvError::Refused { why }) => {
@@ -265,6 +280,12 @@ impl Heartbeat {
 
     async fn learn(&self, nodes: &[NodeInfo]) {
         self.transport.learn(nodes);
+        if self.contact.version() >= V10 {
+            let slow = self.contact.slow_nodes(self.env.now());
+            let live = nodes.iter().filter(|info| info.responds(self.env.knobs().node_expiry)).map(|info| info.node);
+            let healthy = live.filter(|node| slow.iter().all(|slow| slow.node != *node));
+            self.placement.timestamps().choose_relays(healthy.collect(), &self.contact.localities());
+        }
         if !self.peers.learn(nodes) {
             return;
         }
@@ -338,6 +359,40 @@ impl ReportedReplicas {
     }
 }
 
+/// The lists of members that the leader has last sent.
+#[derive(Default)]
+struct KnownMembers {
+    digest: Option<u64>,
+    /// Until they are requested anyway, for the lengths of the nodes' silences.
+    heartbeats_left: u32,
+}
+
+impl KnownMembers {
+    /// The digest is kept only by a response that confirms it. While there is none, rediscovery may learn other addresses.
+    fn take_digest(&mut self) -> Option<u64> {
+        self.heartbeats_left = self.heartbeats_left.saturating_sub(1);
+        self.digest.take().filter(|_| self.heartbeats_left > 0)
+    }
+}
+
+/// The node's processor time at the last measurement.
+#[derive(Default)]
+struct UsageMeter(Option<(Mono, Duration)>);
+
+impl UsageMeter {
+    /// `None` unless processor time is measured, and the last measurement is half a heartbeat ago.
+    fn measure(&mut self, env: &Env) -> Option<NodeUsage> {
+        let (now, is_saturated) = (env.now(), env.is_saturated());
+        if self.0.is_some_and(|(at, _)| now.since(at) < env.knobs().node_heartbeat / 2) {
+            return None;
+        }
+        let used = env.processor_time()?;
+        let (at, before) = self.0.replace((now, used))?;
+        let processor = (1e6 * used.saturating_sub(before).div_duration_f64(now.since(at))) as u64;
+        Some(NodeUsage { processor, is_saturated })
+    }
+}
+
 /// The heartbeats until this node's address is reported again.
 #[derive(Default)]
 struct LocalityReport {
@@ -362,6 +417,8 @@ struct Reported {
     locality: LocalityReport,
     disk: ReportedDisk,
     replicas: ReportedReplicas,
+    members: KnownMembers,
+    usage: UsageMeter,
     waits: bool,
     has_logged_void_hold: bool,
     sessions_over: BTreeMap<NodeId, Timestamp>,

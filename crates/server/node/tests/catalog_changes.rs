@@ -55,7 +55,9 @@ async fn timestamps(cluster: &Cluster, client: &Client, statements: &[&str]) -> 
 fn deafen_third_node(cluster: &Cluster, stays_live: bool) {
     let address = cluster.address(2).to_owned();
     cluster.network().set_message_filter(move |passage| match passage.request.filter(|_| !passage.is_answer) {
-        Some(Request::Cluster(ClusterRequest::Heartbeat(_))) if passage.from == address && !stays_live => Fate::Refuse,
+        Some(Request::Cluster(request)) if request.is_heartbeat() && passage.from == address && !stays_live => {
+            Fate::Refuse
+        }
         Some(Request::Cluster(ClusterRequest::Sessions { .. })) if passage.to == address => Fate::Refuse,
         _ => Fate::Deliver,
     });

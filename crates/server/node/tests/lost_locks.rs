@@ -243,7 +243,7 @@ async fn a_session_ends_with_the_advisory_lock_that_it_has_lost() {
 fn silence_third_node(cluster: &Cluster) {
     let address = cluster.address(2).to_owned();
     cluster.network().set_message_filter(move |passage| match passage.request.filter(|_| !passage.is_answer) {
-        Some(Request::Cluster(ClusterRequest::Heartbeat(_))) if passage.from == address => Fate::Refuse,
+        Some(Request::Cluster(request)) if request.is_heartbeat() && passage.from == address => Fate::Refuse,
         Some(Request::Cluster(ClusterRequest::Sessions { .. })) if passage.to == address => Fate::Refuse,
         _ => Fate::Deliver,
     });

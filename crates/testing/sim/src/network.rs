@@ -432,8 +432,8 @@ impl Label {
 
 fn name_of(request: &Request) -> &'static str {
     match request {
-        Request::Cluster(ClusterRequest::Timestamps { .. }) => "Timestamps",
-        Request::Cluster(ClusterRequest::Heartbeat(_)) => "Heartbeat",
+        Request::Cluster(request) if request.is_for_timestamps() => "Timestamps",
+        Request::Cluster(request) if request.is_heartbeat() => "Heartbeat",
         Request::Cluster(ClusterRequest::Forward(_)) => "Forward",
         Request::Cluster(_) => "Cluster",
         Request::Range(request) => match &request.body {

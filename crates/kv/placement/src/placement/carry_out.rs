@@ -71,7 +71,7 @@ impl Shared {
     async fn attempt(&self, leading: &Leading, decision: &Decision) -> KvResult<()> {
         let entry = leading.range(decision.range).ok_or(KvError::RangeNotFound { range: decision.range })?;
         let admin = match &decision.action {
-            Action::AddLearner { node } => {
+            Action::AddLearner { node, .. } => {
                 let replica = ReplicaId(leading.allocate(self, IdKind::Replica, 1).await?);
                 let learner = ReplicaDescriptor { node: *node, replica, role: ReplicaRole::Learner };
                 AdminRequest::ChangeReplicas { add: vec![learner], remove: vec![] }

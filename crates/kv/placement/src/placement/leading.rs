@@ -16,7 +16,7 @@ use rpc::cluster::{
     NodeMode, NodeModeStatus, NodeStatus, Versions, WaitEdge,
 };
 use rpc::codec::{self, Wire};
-use rpc::load::{ClusterLoads, NodeShare, WorkReport};
+use rpc::load::{ClusterLoads, NodeShare, NodeUsage, WorkReport};
 use rpc::range::{RangeDescriptor, ReplicaDescriptor, ReplicaRole};
 use rpc::{KvError, KvResult};
 
@@ -28,9 +28,10 @@ use crate::loads::Loads;
 use crate::protections::Protections;
 use crate::registry::{DEATHS, LOCALITIES, LOST_NODES, LastTimestamps, NODE_MODES, NODES, NodeUpdate};
 use crate::replicas::{
-    Alignments, Regions, first_rules, lacking_voters, node_loads, rules_for, violations, why_it_stays,
+    Alignments, Moves, Regions, first_rules, lacking_voters, node_loads, rules_for, violations, why_it_stays,
 };
 use crate::slow_nodes::SlowNodes;
+use crate::usage::Usages;
 use crate::version::{self, VERSION};
 use crate::{
     Action, Cycle, Deadlocks, Decision, Directory, Ids, Limits, Registry, Situation, SystemRange, plan, recovery,
@@ -65,6 +66,8 @@ struct State {
     /// The ranges whose newest descriptor is not persisted yet.
     unsaved: BTreeSet<RangeId>,
     loads: Loads,
+    usages: Usages,
+    moves: Moves,
     deadlocks: Deadlocks,
     protections: Protections,
     /// The timestamp up to which history has expired, fixed at the first attempt to store it.
@@ -114,7 +117,9 @@ impl State {
             regions: &self.regions,
             directory: &self.directory,
             loads: &self.loads.current(&self.directory, shared.env.now()),
+            usages: &self.usages,
             repair_after: shared.env.knobs().repair_after,
+            moves: &self.moves,
             manual_moves: &manual_moves,
             pinned: &pinned,
             // A new leader learns of some ranges later than of others.
@@ -190,6 +195,8 @@ impl Leading {
             directory,
             unsaved: BTreeSet::new(),
             loads: Loads::default(),
+            usages: Usages::default(),
+            moves: Moves::default(),
             deadlocks: Deadlocks::default(),
             protections: retention::load(range)?,
             fixed_expiry: None,
@@ -312,7 +319,7 @@ impl Leading {
         Ok(ClusterReply::Joined { cluster: shared.cluster, node, nodes })
     }
 
-    pub async fn heartbeat(&self, shared: &Shared, status: &NodeStatus) -> ClusterResponse {
+    pub async fn heartbeat(&self, shared: &Shared, status: &NodeStatus, usage: Option<NodeUsage>) -> ClusterResponse {
         let now = shared.env.now();
         let update = {
             let mut state = self.state.lock();
@@ -336,6 +343,7 @@ impl Leading {
         let reply = {
             let mut state = self.state.lock();
             let expired = state.expired_at(shared, next)?;
+            state.usages.note(status.node, usage, now);
             for replica in &status.replicas {
                 if state.directory.observe(status.node, replica, now) {
                     changed.push(replica.descriptor.clone());
@@ -450,14 +458,18 @@ impl Leading {
     }
 
     pub fn plan(&self, shared: &Shared) -> Vec<Decision> {
-        let mut state = self.state.lock();
-        state.tidy(shared.env.now());
-        state.directory.note_leaderless(shared.env.now());
-        state.loads.forget_the_idle(shared.env.now());
+        let (state, now) = (&mut *self.state.lock(), shared.env.now());
+        state.tidy(now);
+        state.directory.note_leaderless(now);
+        state.loads.forget_the_idle(now);
+        state.moves.forget_finished(&state.directory, now);
         let (mut decisions, nodes) = state.situation(shared, |situation| (plan(situation), node_loads(situation)));
-        state.loads.set_nodes(nodes, shared.env.now());
+        state.usages.compare_with(&nodes.nodes, now);
+        state.loads.set_nodes(nodes, now);
         state.alignments.explain(&mut decisions);
-        state.transfers.admit(decisions, shared.env.now())
+        let decisions = state.transfers.admit(decisions, now);
+        state.moves.record(&decisions, &state.directory, now);
+        decisions
     }
 
     // ---- operator requests ----

@@ -36,6 +36,7 @@ impl<'a> NodeModel<'a> {
             let id = entry.descriptor.id;
             // During a replica move the leader stays, because it may just have been transferred for that move.
             let moves = self.situation.manual_moves.contains_key(&id)
+                || self.situation.moves.get(id).is_some()
                 || entry.descriptor.replicas.iter().any(|replica| replica.role == ReplicaRole::Learner);
             let stays = busy.contains(&id) || moves || self.situation.pinned.contains(&id);
             let Some(leader) = self.live_leader(entry).filter(|_| !stays) else { continue };

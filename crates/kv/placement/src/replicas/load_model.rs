@@ -1,8 +1,8 @@
 //! # The load balancer: what a move of a leader or replica would gain
 //!
 //! *Load* is estimated processor time, in microseconds per second (docs/internals/decisions/0143-load.md). Leaders report it for
-//! each range. This model adds it up for each node, which works as a gateway, as a leader, as a follower and as the oracle. It then
-//! judges one move at a time, and counts each accepted move as finished before it judges the next.
+//! each range. This model adds it up for each node, which works as a gateway, as a leader, as a follower and as the oracle, and corrects
+//! the sum by the node's measurements (`usage.rs`). It then judges one move at a time, and counts each accepted move as finished before it judges the next.
 //!
 //! ```text
 //!   leaders ── work of each range ──► loads.rs: a decaying mean ──► this model ◄── candidates ── load_moves.rs
@@ -16,7 +16,8 @@
 //!   busiest node for an idle one counts almost in full, and so does work that the busiest node no longer has to do.
 //! * **Affinity** is a bonus for leading a range at the gateway that sends most of its requests, which saves round trips, and for
 //!   leading it beside its *partners*, the ranges that it commits with.
-//! * A replica that must be copied has a **price** for its bytes. A leader moves for free.
+//! * A replica that must be copied has a **price** for its bytes, and needs a load that has lasted for minutes unless the node is
+//!   saturated. A leader moves for free.
 //!
 //! A move is made if it is a *relief*, which takes load from an overloaded node, or if it raises the affinity. Either needs a clear
 //! gain. The move back then has the opposite gain, so small fluctuations undo nothing. A node is *overloaded* a tenth above the
@@ -88,8 +89,8 @@ impl Shift {
 pub(super) enum MovePhase {
     /// The move has not begun.
     Start,
-    /// The move has begun, or is considered as the undoing of another. Half the gain is enough.
-    Finish,
+    /// The move is considered as the undoing of another. Half the gain is enough.
+    Undo,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -156,7 +157,7 @@ impl<'a> LoadModel<'a> {
     pub fn new(situation: &'a Situation<'a>, sharing: &[NodeId]) -> LoadModel<'a> {
         let mut model = LoadModel {
             situation,
-            nodes: situation.nodes.iter().map(|info| (info.node, 0.0)).collect(),
+            nodes: situation.nodes.iter().map(|info| (info.node, situation.usages.correction(info.node))).collect(),
             oracle: situation.directory.get(SYSTEM_RANGE).and_then(leader_of),
             partners: BTreeMap::new(),
             planned: BTreeMap::new(),
@@ -363,21 +364,31 @@ impl<'a> LoadModel<'a> {
         let is_relief = relieved.is_some()
             && moved >= strictness * RELIEF_LOAD_MIN * self.highest
             && gain >= strictness * knobs::RELIEF_GAIN_MIN.get() * moved
-            && if is_copy { is_observed } else { may_transfer };
+            && if is_copy { relieved.is_some_and(|node| self.justifies_copy(load, node)) } else { may_transfer };
         let highest_bonus = match main_gateway(load) == Some(to.leader) {
             true => knobs::GATEWAY_BONUS.get() * load.requests,
             false => partner_bonus() * self.partners(range).map(|(.., commits)| commits).sum::<f64>(),
         };
         let is_attracted = affinity >= strictness * knobs::AFFINITY_MIN.get().max(AFFINITY_SHARE_MIN * highest_bonus)
             && gain >= strictness * (knobs::AFFINITY_MIN.get() / 2.0).max(knobs::RELIEF_GAIN_MIN.get() * moved)
-            && is_observed;
+            && is_observed
+            && (!is_copy || self.justifies_copy(load, from.leader) || self.justifies_copy(load, to.leader));
         (is_attracted || is_relief).then_some(Verdict { gain, relieved: relieved.filter(|_| !is_attracted) })
+    }
+
+    /// True if the load has lasted long enough to copy a replica for the sake of `node`. A burst does not harm a node that has room.
+    fn justifies_copy(&self, load: &Load, node: NodeId) -> bool {
+        match self.situation.usages.is_saturated(node) {
+            Some(true) => load.observed >= knobs::OBSERVED_BRIEFLY.get(),
+            Some(false) => load.is_lasting,
+            None => load.observed >= knobs::OBSERVED_FULLY.get(),
+        }
     }
 
     /// True if load balancing might undo this move.
     pub fn would_undo(&self, entry: &Entry, shift: Shift) -> bool {
         leader_of(entry)
-            .is_some_and(|leader| self.judge(entry, shift, Shift::led_by(leader), MovePhase::Finish).is_some())
+            .is_some_and(|leader| self.judge(entry, shift, Shift::led_by(leader), MovePhase::Undo).is_some())
     }
 
     /// The reason for a move that has not been counted yet.

@@ -1,7 +1,6 @@
 //! Searches for the moves that the load model rewards: first of leaders, which copy nothing, and then of replicas.
 //!
-//! A plan looks at each range a few times and tries a few targets, so it is linear in the ranges. A replica move only adds a
-//! learner. Later plans count the move as finished, and derive again which voter the learner replaces.
+//! A plan looks at each range a few times and tries a few targets, so it is linear in the ranges.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,6 +19,11 @@ const RELOCATIONS_MAX: usize = 64;
 /// The multiple of the mean size above which a node gets no replica for load.
 const FULLNESS_MAX: f64 = 1.5;
 
+/// See [`NodeModel::judge_relocation`].
+const DOMINANT_SHARE: f64 = 2.0 / 3.0;
+/// The factor by which the gain of a move counts more if it leads into an existing copyset.
+const COPYSET_BONUS: f64 = 1.1;
+
 type Candidate = (Shift, Verdict);
 
 fn best(candidates: impl Iterator<Item = Candidate>) -> Option<Candidate> {
@@ -31,32 +35,8 @@ fn nodes_with(entry: &Entry, role: ReplicaRole) -> impl Iterator<Item = NodeId> 
 }
 
 impl<'a> NodeModel<'a> {
-    /// Counts the replica moves for load that are in progress as finished.
-    pub(super) fn resume_load_moves(&mut self) {
-        for entry in self.ranges_in_use() {
-            let range = entry.descriptor.id;
-            let Some(learner) = nodes_with(entry, ReplicaRole::Learner).next() else { continue };
-            let Some(leader) = self.live_leader(entry) else { continue };
-            let is_spare = nodes_with(entry, ReplicaRole::Voter).count() == self.wanted(entry)
-                && nodes_with(entry, ReplicaRole::Voter).all(|voter| !self.must_drain(voter));
-            if !is_spare || !self.takes_leaders(learner) || self.situation.manual_moves.contains_key(&range) {
-                continue;
-            }
-            let judge =
-                |shift| Some((shift, self.loads.judge(entry, Shift::led_by(leader), shift, MovePhase::Finish)?));
-            if let Some((shift, _)) = best(self.relocations(entry, leader, learner).into_iter().filter_map(judge)) {
-                self.loads.assume(range, shift);
-            }
-        }
-    }
-
-    /// True if a move for load that is in progress removes the range's replica on this node.
-    pub(super) fn leaves_for_load(&self, entry: &Entry, node: NodeId) -> bool {
-        self.loads.planned(entry.descriptor.id).and_then(|shift| shift.replica).is_some_and(|(from, _)| from == node)
-    }
-
-    /// The placement after a replica has moved between these nodes for another reason than load. `None` if the range is idle.
-    fn shift_of(&self, entry: &Entry, from: NodeId, to: NodeId) -> Option<Shift> {
+    /// The placement after a replica has moved between these nodes, if the leader stays where it can. `None` if the range is idle.
+    pub(super) fn shift_of(&self, entry: &Entry, from: NodeId, to: NodeId) -> Option<Shift> {
         let leader = self.loads.of_range(entry.descriptor.id).and(self.live_leader(entry))?;
         let leader = if leader == from { self.successor(entry, leader).unwrap_or(to) } else { leader };
         Some(Shift { leader, replica: Some((from, to)) })
@@ -102,6 +82,9 @@ impl<'a> NodeModel<'a> {
             if idlest.is_empty() {
                 return;
             }
+            if !self.may_send_copy(leader) {
+                continue;
+            }
             let range = entry.descriptor.id;
             let mut needs_relief = false;
             for voter in nodes_with(entry, ReplicaRole::Voter).filter(|voter| self.loads.is_overloaded(*voter)) {
@@ -120,21 +103,28 @@ impl<'a> NodeModel<'a> {
             let chosen = best(shifts.filter_map(|shift| Some((shift, self.judge_relocation(entry, leader, shift)?))));
             if let Some((shift @ Shift { replica: Some(replica), .. }, verdict)) = chosen {
                 let why = self.loads.explain(range, shift, verdict);
-                self.begin(entry, replica, why, busy, decisions);
-                self.loads.assume(range, shift);
+                self.begin(entry, replica, shift.leader != leader, why, busy, decisions);
                 idlest = self.idlest_targets();
             }
         }
     }
 
-    /// A leader follows its new replica in a later step, which must be worth making by itself.
     fn judge_relocation(&self, entry: &Entry, leader: NodeId, shift: Shift) -> Option<Verdict> {
+        let (from, to) = shift.replica?;
         let verdict = self.loads.judge(entry, Shift::led_by(leader), shift, MovePhase::Start)?;
-        let is_transfer_optional = shift.leader != leader && shift.replica.is_some_and(|(from, _)| from != leader);
-        if is_transfer_optional {
+        // The leader reads and sends the copy, so an overloaded one does not relieve a node that has less to do.
+        let burdens_leader = self.loads.is_overloaded(leader) && self.loads.of_node(leader) > self.loads.of_node(from);
+        // A range that is most of its leader's load is about to be split, and its parts would be copied in vain.
+        let is_dominant = self.load(entry) as f64 > DOMINANT_SHARE * self.loads.of_node(leader);
+        if verdict.relieved.is_some() && burdens_leader && (shift.leader == leader || is_dominant) {
+            return None;
+        }
+        // A transfer of the leader must be worth making by itself.
+        if shift.leader != leader && from != leader {
             self.loads.judge(entry, Shift { leader, ..shift }, shift, MovePhase::Start)?;
         }
-        Some(verdict)
+        let bonus = if self.joins_copyset(entry, Some(from), to) { COPYSET_BONUS } else { 1.0 };
+        Some(Verdict { gain: bonus * verdict.gain, ..verdict })
     }
 
     /// The placements with a replica on `to` that are no worse for the topology. The leader's replica leaves only if no other

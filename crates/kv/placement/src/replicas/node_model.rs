@@ -1,24 +1,30 @@
 //! The planner's model of each node, which it updates as it adds actions.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use keyspace::NodeId;
 use rpc::cluster::NodeMode;
 use rpc::range::{ReplicaDescriptor, ReplicaRole};
 
+use super::copysets::{Copyset, copyset_of};
 use super::load_model::{LoadModel, Shift};
 use super::topology::Topology;
 use super::{Action, Situation};
 use crate::directory::Entry;
+use crate::knobs;
 
 /// The least mean size that balancing assumes, so that small ranges are not moved for their size.
 const BYTES_MIN: f64 = (64 << 20) as f64;
+
+/// A repair prefers a node that is up to this many times as full as the emptiest, if that leads into an existing copyset.
+const COPYSET_SLACK: f64 = 1.1;
 
 pub(super) struct NodeModel<'a> {
     pub situation: &'a Situation<'a>,
     pub topology: Topology<'a>,
     pub loads: LoadModel<'a>,
     pub node_states: BTreeMap<NodeId, NodeState>,
+    pub copysets: BTreeSet<Copyset>,
     /// The count of members, live or not, that are not decommissioning.
     pub members_that_stay: usize,
     pub leader_moves_left: usize,
@@ -42,9 +48,10 @@ pub(super) struct NodeState {
     pub replicas: usize,
     pub bytes: u64,
     pub leaders: usize,
-    /// The weight and the size of the learners that have not caught up.
+    /// The weight of its learners that have not caught up.
     pub arriving: usize,
-    pub arriving_bytes: u64,
+    /// The count of such learners in the ranges that it leads.
+    pub departing: usize,
 }
 
 impl NodeState {
@@ -82,7 +89,7 @@ impl<'a> NodeModel<'a> {
                 bytes: 0,
                 leaders: 0,
                 arriving: 0,
-                arriving_bytes: 0,
+                departing: 0,
             };
             (node.node, state)
         };
@@ -93,6 +100,7 @@ impl<'a> NodeModel<'a> {
             topology: Topology::new(situation),
             loads: LoadModel::new(situation, &sharing),
             node_states,
+            copysets: BTreeSet::new(),
             members_that_stay: 0,
             leader_moves_left: situation.limits.leader_moves,
             drain_moves_left: situation.limits.drain_moves,
@@ -107,17 +115,20 @@ impl<'a> NodeModel<'a> {
 
     fn count(&mut self) {
         for entry in self.situation.directory.entries() {
+            let mut copies = 0;
             for replica in &entry.descriptor.replicas {
                 let Some(state) = self.node_states.get_mut(&replica.node) else { continue };
                 state.replicas += 1;
                 state.bytes += entry.size_bytes;
                 let arrives = replica.role == ReplicaRole::Learner && !entry.caught_up.contains(&replica.replica);
                 state.arriving += usize::from(arrives) * self.situation.limits.weight(entry);
-                state.arriving_bytes += u64::from(arrives) * entry.size_bytes;
+                copies += usize::from(arrives && state.is_live);
             }
             if let Some(state) = entry.leader.and_then(|(_, node)| self.node_states.get_mut(&node)) {
                 state.leaders += 1;
+                state.departing += copies;
             }
+            self.copysets.insert(copyset_of(entry));
         }
         let in_use: Vec<&NodeState> = self.node_states.values().filter(|state| state.is_in_use()).collect();
         let mean = |sum: f64| sum / in_use.len().max(1) as f64;
@@ -128,11 +139,16 @@ impl<'a> NodeModel<'a> {
     /// Updates the model as if the action had been executed.
     pub fn note(&mut self, entry: &Entry, leader: NodeId, action: &Action) {
         match action {
-            Action::AddLearner { node } => {
+            Action::AddLearner { node, replaces } => {
                 if let Some(state) = self.node_states.get_mut(node) {
                     state.replicas += 1;
                     state.bytes += entry.size_bytes;
                     state.arriving += self.situation.limits.weight(entry);
+                }
+                self.node_states.entry(leader).and_modify(|state| state.departing += 1);
+                match replaces {
+                    Some(replaced) => self.count_move(entry, *replaced, *node),
+                    None => drop(self.copysets.insert(self.copyset_after(entry, None, *node))),
                 }
             }
             Action::Change { promote, remove, .. } => {
@@ -140,9 +156,8 @@ impl<'a> NodeModel<'a> {
                     self.assume_move(entry, old.node, new.node);
                 }
                 for replica in remove {
-                    if let Some(state) = self.node_states.get_mut(&replica.node) {
-                        state.replicas -= 1;
-                        state.bytes -= entry.size_bytes;
+                    if !self.is_leaving(entry, replica.node) {
+                        self.subtract_replica(entry, replica.node);
                     }
                 }
             }
@@ -164,7 +179,21 @@ impl<'a> NodeModel<'a> {
         }
     }
 
+    pub fn subtract_replica(&mut self, entry: &Entry, node: NodeId) {
+        if let Some(state) = self.node_states.get_mut(&node) {
+            state.replicas -= 1;
+            state.bytes -= entry.size_bytes;
+        }
+    }
+
     // ---- queries about a node ----
+
+    /// True if the node may begin to copy another replica for balancing. A saturated one copies slowly, so a few at a time are
+    /// finished sooner, and leave the other leaders free to move.
+    pub fn may_send_copy(&self, node: NodeId) -> bool {
+        self.situation.usages.is_saturated(node) != Some(true)
+            || self.node_states.get(&node).is_some_and(|state| state.departing < knobs::DEPARTURES_MAX.get())
+    }
 
     pub fn mode(&self, node: NodeId) -> NodeMode {
         self.node_states.get(&node).map_or(NodeMode::Active, |state| state.mode)
@@ -247,7 +276,7 @@ impl<'a> NodeModel<'a> {
             .filter(move |(node, _)| !has_replica(entry, *node) && self.topology.may_hold(entry.descriptor.id, *node))
     }
 
-    /// The node for an additional replica: the emptiest of those that give the best placement. `None` if none of those
+    /// The node for an additional replica: one of the emptiest of those that give the best placement. `None` if none of those
     /// accepts a replica now.
     pub fn place_for(&self, entry: &Entry) -> Option<NodeId> {
         let range = entry.descriptor.id;
@@ -259,7 +288,23 @@ impl<'a> NodeModel<'a> {
         let free: Vec<_> = free.map(|(node, _)| with(node)).collect();
         let best = free.iter().map(|(penalty, _)| *penalty).min()?;
         let open = free.iter().filter(|(penalty, node)| *penalty == best && self.is_open(*node));
-        open.map(|(_, node)| *node).min_by_key(|node| (self.relief(*node, entry.size_bytes), *node))
+        let mut open: Vec<_> = open.map(|(_, node)| (self.relief(*node, entry.size_bytes), *node)).collect();
+        open.sort_unstable();
+        let (least, emptiest) = *open.first()?;
+        let nearly_as_empty = open.into_iter().take_while(|(relief, _)| *relief as f64 <= COPYSET_SLACK * least as f64);
+        nearly_as_empty.map(|(_, node)| node).find(|node| self.joins_copyset(entry, None, *node)).or(Some(emptiest))
+    }
+
+    /// The range's copyset with a voter on `to`, and without those on `from` and on nodes that leave.
+    pub fn copyset_after(&self, entry: &Entry, from: Option<NodeId>, to: NodeId) -> Copyset {
+        let mut nodes = copyset_of(entry);
+        nodes.retain(|node| Some(*node) != from && !self.must_drain(*node));
+        nodes.insert(nodes.partition_point(|node| *node < to), to);
+        nodes
+    }
+
+    pub fn joins_copyset(&self, entry: &Entry, from: Option<NodeId>, to: NodeId) -> bool {
+        self.copysets.contains(&self.copyset_after(entry, from, to))
     }
 
     /// The next leader of a range: a voter that has caught up, on the preferred node with the fewest leaders. If

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeSet;
 
+use env::Mono;
 use keyspace::{NodeId, RangeId};
 use rpc::cluster::NodeMode;
 use rpc::range::{ReplicaDescriptor, ReplicaRole};
@@ -47,14 +48,22 @@ pub(super) fn plan(situation: &Situation<'_>, plan_voters: fn(&Situation<'_>) ->
     }
     let mut model = NodeModel::new(situation);
     let wanted_non_voter = |decision: &Decision| match decision.action {
-        Action::AddLearner { node } if has_replica(situation.directory.get(decision.range)?, node) => {
+        Action::AddLearner { node, .. } if has_replica(situation.directory.get(decision.range)?, node) => {
             Some((decision.range, node))
         }
         _ => None,
     };
-    let (mut shown, mut decisions) = (Shown::new(), Vec::new());
+    let (mut moves, mut decisions) = (situation.moves.clone(), Vec::new());
+    // A move to a non-voter cannot be abandoned by removing that replica, so it is only forgotten.
+    moves.retain(|range, begun| {
+        let is_sound = |entry| model.takes_leaders(begun.to) && model.lies_no_worse(entry, begun.from, begun.to);
+        !model.topology.keeps_copy(range, begun.to) || situation.directory.get(range).is_some_and(is_sound)
+    });
+    let mut shown: Shown = moves.iter().map(|(range, begun)| (range, begun.to)).collect();
     for _ in 0..PLANS_MAX {
-        decisions = with_only(&shown, situation, &model.topology, plan_voters);
+        decisions = with_only(&shown, &Situation { moves: &moves, ..*situation }, &model.topology, plan_voters);
+        let to_non_voters = decisions.iter().filter(|decision| wanted_non_voter(decision).is_some());
+        moves.record(to_non_voters, situation.directory, Mono::default());
         let before = shown.len();
         shown.extend(decisions.iter().filter_map(wanted_non_voter));
         if shown.len() == before {
@@ -115,5 +124,5 @@ fn addition(model: &NodeModel<'_>, entry: &Entry) -> Step {
         true => format!("its table is global, so {node} keeps a non-voting replica"),
         false => format!("{node} is outside the primary region, and keeps a non-voting replica"),
     };
-    Some((Action::AddLearner { node }, why))
+    Some((Action::add_learner(node), why))
 }

@@ -7,18 +7,17 @@
 //! A balancing move requires two nodes that differ by more than [`knobs::SPREAD_TOLERANCE`], and must lower the sum over all nodes of
 //! (replicas / mean)² + (bytes / mean)². So balancing terminates, and small changes in size move nothing.
 //!
-//! A move only adds a learner. Once that has caught up, `replicas.rs` finds one replica too many and removes it from
-//! the fullest node.
+//! A move begins with a learner, and `moves` finishes it.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use keyspace::{NodeId, RangeId, SYSTEM_RANGE};
-use rpc::range::{ReplicaDescriptor, ReplicaRole};
+use rpc::range::ReplicaRole;
 
 use super::node_model::{NodeModel, NodeState, has_replica};
 use super::topology::{PlacementPenalty, after_move};
-use super::{Action, Decision, leads_all};
+use super::{Action, Decision, Replaced, leads_all};
 use crate::directory::Entry;
 use crate::knobs;
 
@@ -28,6 +27,9 @@ const BUSY_GAPS_MIN: (f64, f64) = (6.0, (256 << 20) as f64);
 /// The difference in size, as a fraction of the mean and in bytes, from which disk space goes before the load.
 const URGENT_GAP: f64 = 0.25;
 const URGENT_GAP_BYTES_MIN: f64 = (1 << 30) as f64;
+
+/// The factor by which the gain of a move counts more if it leads into an existing copyset.
+const COPYSET_BONUS: f64 = 2.0;
 
 /// The most ranges in one plan that wait for a node which accepts no replicas now.
 const WAITING_MAX: usize = 1_000;
@@ -55,7 +57,6 @@ impl<'a> NodeModel<'a> {
             decisions.iter().any(|decision| matches!(decision.action, Action::AddLearner { .. }))
         };
         if !is_repairing(decisions) {
-            self.anticipate(busy);
             self.repair(busy, decisions);
         }
         self.move_leaders_for_load(busy, decisions);
@@ -99,7 +100,7 @@ impl<'a> NodeModel<'a> {
             match next {
                 Some(next) => {
                     let why = self.why_moved(entry, next.0, now, after);
-                    self.begin(entry, next, why, busy, decisions);
+                    self.begin(entry, next, false, why, busy, decisions);
                 }
                 None if waiting == WAITING_MAX => return,
                 None => waiting += 1,
@@ -131,23 +132,19 @@ impl<'a> NodeModel<'a> {
         (best < now).then_some((best, moves))
     }
 
-    /// Adds a learner, and subtracts the replica that it will replace from the plan's counts.
+    /// Adds the learner of a move. See [`Replaced::takes_lead`].
     pub(super) fn begin(
         &mut self,
         entry: &Entry,
         (from, to): Move,
+        takes_lead: bool,
         why: String,
         busy: &mut BTreeSet<RangeId>,
         decisions: &mut Vec<Decision>,
     ) {
         let Some(leader) = self.live_leader(entry) else { return };
-        let action = Action::AddLearner { node: to };
+        let action = Action::AddLearner { node: to, replaces: Some(Replaced { node: from, takes_lead }) };
         self.note(entry, leader, &action);
-        self.assume_move(entry, from, to);
-        if let Some(state) = self.node_states.get_mut(&from) {
-            state.replicas -= 1;
-            state.bytes -= entry.size_bytes;
-        }
         busy.insert(entry.descriptor.id);
         decisions.push(Decision { range: entry.descriptor.id, leader, action, why });
     }
@@ -166,26 +163,7 @@ impl<'a> NodeModel<'a> {
         for _ in 0..moves_max {
             let Some((entry, from, to)) = self.best_move(&by_node, busy, &mut hopeless) else { return };
             let why = format!("{} and {}", self.describe(from), self.describe(to));
-            self.begin(entry, (from, to), why, busy, decisions);
-        }
-    }
-
-    /// Counts moves in progress as finished.
-    fn anticipate(&mut self, busy: &BTreeSet<RangeId>) {
-        for entry in self.situation.directory.entries().filter(|entry| !busy.contains(&entry.descriptor.id)) {
-            let has_role =
-                |role: ReplicaRole| entry.descriptor.replicas.iter().filter(move |replica| replica.role == role);
-            let Some(learner) = has_role(ReplicaRole::Learner).next() else { continue };
-            let voters: Vec<ReplicaDescriptor> = has_role(ReplicaRole::Voter).copied().collect();
-            if voters.len() != self.wanted(entry) {
-                continue;
-            }
-            let Some((leaves, _)) = self.leaver(entry, &voters, learner.node) else { continue };
-            self.assume_move(entry, leaves.node, learner.node);
-            if let Some(state) = self.node_states.get_mut(&leaves.node) {
-                state.replicas -= 1;
-                state.bytes -= entry.size_bytes;
-            }
+            self.begin(entry, (from, to), false, why, busy, decisions);
         }
     }
 
@@ -243,24 +221,8 @@ impl<'a> NodeModel<'a> {
     }
 
     /// The leader reads and sends the copy, and stays until that is done. So an overloaded one copies only to shed load.
-    fn has_overloaded_leader(&self, entry: &Entry) -> bool {
-        self.live_leader(entry).is_some_and(|leader| self.loads.is_overloaded(leader))
-    }
-
-    /// True if a learner that has not caught up is of no use to a range that was just split for its load. All parts have inherited
-    /// it, and would be copied to one node before their leaders could spread.
-    pub(super) fn is_inherited(&self, entry: &Entry, voters: &[ReplicaDescriptor], learner: NodeId) -> bool {
-        let range = entry.descriptor.id;
-        let is_new = self.loads.of_range(range).is_some_and(|load| load.observed < knobs::OBSERVED_FULLY.get());
-        // The size without the arrivals is the one for which an urgent move would begin again.
-        let stored =
-            |node| self.node_states.get(&node).map_or(0, |state| state.bytes.saturating_sub(state.arriving_bytes));
-        let is_urgent = || voters.iter().any(|voter| self.is_urgent(stored(voter.node), stored(learner)));
-        let is_better_placed = || {
-            let before = self.topology.penalty(range, voters.iter().map(|voter| voter.node));
-            self.leaver(entry, voters, learner).is_some_and(|(_, after)| after < before)
-        };
-        is_new && self.loads.is_heavy(range) && self.has_overloaded_leader(entry) && !is_urgent() && !is_better_placed()
+    fn has_leader_with_room(&self, entry: &Entry) -> bool {
+        self.live_leader(entry).is_some_and(|leader| !self.loads.is_overloaded(leader) && self.may_send_copy(leader))
     }
 
     /// Such a node gets replicas even if the load is too small to call for that.
@@ -268,12 +230,13 @@ impl<'a> NodeModel<'a> {
         (node.replicas as f64) < self.means().0 / 2.0
     }
 
-    /// True if the range has all its voters and was not placed manually.
+    /// True if the range has all its voters, is not moving, and was not placed manually.
     fn is_whole(&self, entry: &Entry) -> bool {
         let replicas = &entry.descriptor.replicas;
         replicas.len() == self.wanted(entry)
             && replicas.iter().all(|replica| replica.role == ReplicaRole::Voter && self.is_live(replica.node))
             && self.live_leader(entry).is_some()
+            && self.situation.moves.get(entry.descriptor.id).is_none()
             && !self.situation.pinned.contains(&entry.descriptor.id)
             && !self.situation.manual_moves.contains_key(&entry.descriptor.id)
     }
@@ -303,13 +266,16 @@ impl<'a> NodeModel<'a> {
             let candidates = by_node.get(&from).into_iter().flatten().copied();
             let candidates = candidates
                 .filter(|entry| !busy.contains(&entry.descriptor.id) && !has_replica(entry, to))
-                .filter(|entry| is_urgent || !self.has_overloaded_leader(entry))
+                .filter(|entry| is_urgent || self.has_leader_with_room(entry))
                 .filter(|entry| takes_heavy || !self.loads.is_heavy(entry.descriptor.id))
                 .map(|entry| (entry, self.gain(&from_state, &to_state, entry.size_bytes)))
                 .filter(|(entry, gain)| *gain > 0.0 && self.lies_no_worse(entry, from, to));
             let mut best: Option<(&Entry, f64)> = None;
             for (entry, gain) in candidates.rev() {
-                if best.is_none_or(|(_, most)| gain > most) && !self.would_undo_move(entry, from, to) {
+                let is_better = |gain: f64| best.is_none_or(|(_, most)| gain > most);
+                let is_preferred = is_better(COPYSET_BONUS * gain) && self.joins_copyset(entry, Some(from), to);
+                let gain = if is_preferred { COPYSET_BONUS * gain } else { gain };
+                if is_better(gain) && !self.would_undo_move(entry, from, to) {
                     best = Some((entry, gain));
                 }
             }

@@ -2,6 +2,7 @@
 
 mod disks;
 mod load;
+mod moves;
 mod regions;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,8 +15,10 @@ use rpc::disks::Slowness;
 use rpc::range::{RangeDescriptor, ReplicaDescriptor, ReplicaRole};
 
 use super::{
-    Action, Decision, Limits, Regions, Situation, colocating_move, lacking_voters, plan, violations, why_it_stays,
+    Action, Decision, Limits, Moves, Regions, Situation, colocating_move, lacking_voters, plan, violations,
+    why_it_stays,
 };
+use crate::usage::Usages;
 use crate::{Directory, Load};
 
 const REPAIR: Duration = Duration::from_secs(300);
@@ -35,6 +38,8 @@ struct Cluster {
     pinned: BTreeSet<RangeId>,
     limits: Limits,
     rates: BTreeMap<RangeId, Load>,
+    usages: Usages,
+    moves: Moves,
     /// In the order of their ids, from 1 on.
     ranges: Vec<Range>,
     directory: Directory,
@@ -73,6 +78,8 @@ impl Cluster {
             pinned: BTreeSet::new(),
             limits: Limits::default(),
             rates: BTreeMap::new(),
+            usages: Usages::default(),
+            moves: Moves::default(),
             ranges: Vec::new(),
             directory: Directory::default(),
             next_replica: 1_000_000,
@@ -201,7 +208,9 @@ impl Cluster {
             regions: &self.regions,
             directory: &self.directory,
             loads: &self.rates,
+            usages: &self.usages,
             repair_after: REPAIR,
+            moves: &self.moves,
             manual_moves: &self.manual_moves,
             pinned: &self.pinned,
             may_balance: true,
@@ -214,6 +223,7 @@ impl Cluster {
     }
 
     fn carry_out(&mut self, decision: &Decision) {
+        self.moves.record([decision], &self.directory, Mono(0));
         self.next_replica += 1;
         let new = ReplicaId(self.next_replica);
         let range = self.range(decision.range);
@@ -221,7 +231,7 @@ impl Cluster {
         let was_alone = range.voters() <= 2;
         let replicas = &mut range.descriptor.replicas;
         match &decision.action {
-            Action::AddLearner { node } => {
+            Action::AddLearner { node, .. } => {
                 assert!(!replicas.iter().any(|replica| replica.node == *node), "one replica on a node: {decision}");
                 replicas.push(ReplicaDescriptor { node: *node, replica: new, role: ReplicaRole::Learner });
             }
@@ -245,6 +255,7 @@ impl Cluster {
         let may_be_two = was_alone || decision.why.contains("damaged");
         assert!(voters % 2 == 1 || voters == 2 && may_be_two, "an odd number votes: {decision}");
         self.report(decision.range);
+        self.moves.forget_finished(&self.directory, Mono(0));
     }
 
     /// Executes decisions until none is left, and returns them.
@@ -624,48 +635,6 @@ fn nothing_is_balanced_before_all_nodes_have_reported() {
 }
 
 #[test]
-fn a_move_under_way_is_not_made_again() {
-    let mut cluster = Cluster::new(3, 40);
-    cluster.settle();
-    cluster.grow(1);
-    cluster.limits.small_per_arrival = 1;
-    let mut begun = 0;
-    for _round in 0..20 {
-        let decisions = cluster.plan();
-        for decision in &decisions {
-            cluster.carry_out(decision);
-            begun += 1;
-        }
-        // Snapshots are slow, so no learner has caught up.
-        for range in &cluster.ranges {
-            let mut status = ReplicaStatus {
-                descriptor: range.descriptor.clone(),
-                replica: ReplicaId(0),
-                is_leader: true,
-                term: u64::MAX,
-                applied: 0,
-                size_bytes: 0,
-                keys: 0,
-                caught_up: range
-                    .descriptor
-                    .replicas
-                    .iter()
-                    .filter(|r| r.role == ReplicaRole::Voter)
-                    .map(|r| r.replica)
-                    .collect(),
-            };
-            status.descriptor.epoch = range.descriptor.epoch;
-            cluster.directory.observe(range.leader, &status, Mono(0));
-        }
-    }
-    assert!(
-        begun <= Limits::default().arrivals,
-        "{begun} moves to one node that takes {} at a time",
-        Limits::default().arrivals
-    );
-}
-
-#[test]
 fn sizes_count_too() {
     let mut cluster = Cluster::empty(4);
     cluster.add_range(&[1, 2, 3], MIB);
@@ -744,7 +713,7 @@ fn a_move_waits_for_a_better_node_that_is_busy() {
     assert_eq!(decided, ["r1: add a learner on n4, because it has 1 of 3 replicas"]);
     cluster.unheard.insert(NodeId(4));
     let decided: Vec<Action> = cluster.plan().into_iter().map(|decision| decision.action).collect();
-    let learner_on = |node| Action::AddLearner { node: NodeId(node) };
+    let learner_on = |node| Action::add_learner(NodeId(node));
     assert_eq!(decided, [learner_on(2), learner_on(3)], "the locality of n4 is still unknown");
 }
 

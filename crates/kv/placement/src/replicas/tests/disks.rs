@@ -62,7 +62,7 @@ fn a_node_with_a_full_disk_gets_no_replicas() {
     cluster.silence(3, REPAIR);
     assert!(cluster.settle().is_empty(), "it is the only one left");
     cluster.low_disks.clear();
-    let learner = Action::AddLearner { node: NodeId(4) };
+    let learner = Action::add_learner(NodeId(4));
     let decisions = cluster.plan();
     assert!(decisions.len() == 2 && decisions.iter().all(|decision| decision.action == learner), "{decisions:?}");
     decisions.iter().for_each(|decision| cluster.carry_out(decision));

@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use env::Mono;
 use keyspace::{NodeId, RangeId, SYSTEM_RANGE};
-use rpc::load::HOP;
+use rpc::load::{HOP, NodeUsage};
 
 use super::{Cluster, MIB, settle_quietly};
 use crate::replicas::node_loads;
@@ -22,6 +23,7 @@ fn updates(per_second: f64, gateways: impl IntoIterator<Item = u64>) -> Load {
         partners: Vec::new(),
         observed: Duration::from_secs(60),
         led_for: Duration::from_secs(60),
+        is_lasting: false,
     }
 }
 
@@ -269,21 +271,74 @@ fn an_overloaded_leader_copies_nothing_for_the_count() {
     assert_eq!(copies(&cluster), 0);
 }
 
-#[test]
-fn the_parts_of_a_busy_range_drop_the_learner_that_they_have_inherited() {
-    for (observed, removals) in [(3, 12), (60, 0)] {
-        let mut cluster = Cluster::after_splits(9, 12);
-        cluster.settle_system_range();
-        let observed = Duration::from_secs(observed);
-        cluster.load_all(|_| Load { observed, led_for: observed, ..updates(100.0, 1..=9) });
-        for range in (2..=13).map(RangeId) {
-            let action = Action::AddLearner { node: NodeId(9) };
-            cluster.carry_out(&Decision { range, leader: NodeId(1), action, why: String::new() });
-            cluster.report_caught_up(range, |replica| replica.node != NodeId(9));
-        }
-        let plan = cluster.plan();
-        assert_eq!(plan.iter().filter(|it| it.why == "n1 is too busy to copy it").count(), removals, "{plan:?}");
+impl Cluster {
+    /// Nine nodes, of which the first three hold twelve busy ranges and lead four each.
+    fn busy(is_saturated: bool) -> Cluster {
+        let mut cluster = Cluster::empty(9);
+        cluster.add_range(&[1, 2, 3, 4, 5], MIB);
+        (0..12).for_each(|first| cluster.add_range(&[0, 1, 2].map(|step| 1 + (first + step) % 3), MIB));
+        cluster.load_all(|_| updates(100.0, 1..=9));
+        let usage = Some(NodeUsage { processor: 0, is_saturated });
+        (1..=3).for_each(|node| cluster.usages.note(NodeId(node), usage, Mono(0)));
+        cluster
     }
+
+    fn planned_copies(&self) -> Vec<Decision> {
+        self.plan().into_iter().filter(|decision| matches!(decision.action, Action::AddLearner { .. })).collect()
+    }
+}
+
+#[test]
+fn a_burst_copies_no_replica_unless_it_saturates_a_node() {
+    let mut cluster = Cluster::busy(false);
+    assert_eq!(cluster.planned_copies(), []);
+    cluster.rates.values_mut().for_each(|load| load.is_lasting = true);
+    assert_ne!(cluster.planned_copies(), []);
+    assert_ne!(Cluster::busy(true).planned_copies(), []);
+}
+
+#[test]
+fn a_saturated_node_copies_few_replicas_at_a_time() {
+    let mut cluster = Cluster::busy(true);
+    cluster.ranges.iter_mut().for_each(|range| range.leader = NodeId(1));
+    cluster.report_all();
+    cluster.limits.leader_moves = 0;
+    assert_eq!(cluster.planned_copies().len(), 3);
+}
+
+#[test]
+fn a_move_is_finished_when_its_load_has_ended() {
+    let mut cluster = Cluster::busy(true);
+    let begun = cluster.planned_copies().swap_remove(0);
+    let Action::AddLearner { node, replaces: Some(replaced) } = begun.action else { panic!("{begun}") };
+    assert!(replaced.takes_lead, "{begun}");
+    cluster.carry_out(&begun);
+    cluster.rates.clear();
+    cluster.limits.leader_moves = 0;
+    cluster.pinned.extend((1..=13).map(RangeId));
+    let steps = [format!("replace {} with {node}", replaced.node), format!("move the leader to {node}")];
+    assert_eq!(cluster.settle(), steps.map(|step| format!("{}: {step}, because {}", begun.range, begun.why)));
+}
+
+#[test]
+fn a_split_ends_a_move_whose_learner_has_not_caught_up() {
+    for is_split in [false, true] {
+        let mut cluster = Cluster::busy(true);
+        let begun = cluster.planned_copies().swap_remove(0);
+        cluster.carry_out(&begun);
+        cluster.range(begun.range).descriptor.epoch.span += u64::from(is_split);
+        cluster.report_caught_up(begun.range, |replica| replica.node.0 <= 3);
+        cluster.moves.forget_finished(&cluster.directory, Mono(0));
+        let next = cluster.plan().into_iter().find(|decision| decision.range == begun.range);
+        assert_eq!(next.map(|decision| decision.why), is_split.then(|| "3 of 3 vote without it".to_owned()));
+    }
+}
+
+#[test]
+fn no_part_of_a_range_that_is_about_to_be_split_is_copied() {
+    let mut cluster = Cluster::busy(true);
+    cluster.rates = BTreeMap::from([(RangeId(2), updates(1_000.0, 1..=9))]);
+    assert!(cluster.planned_copies().iter().all(|decision| decision.range != RangeId(2)));
 }
 
 #[test]
