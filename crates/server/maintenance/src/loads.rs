@@ -53,7 +53,7 @@ impl Meter {
 }
 
 impl Loads {
-    pub async fn run(mut self, mut stopping: watch::Receiver<bool>) {
+    pub async fn run(self, mut stopping: watch::Receiver<bool>) {
         let mut meters: BTreeMap<RangeId, Meter> = BTreeMap::new();
         let mut share = None;
         loop {
@@ -64,16 +64,13 @@ impl Loads {
             }
             let led = self.store.leading();
             meters.retain(|range, _| led.binary_search_by_key(range, |status| status.descriptor.id).is_ok());
-            self.splitter.retain(&led);
             let reports: Vec<_> = led.iter().filter_map(|status| self.measure(status, &mut meters, share)).collect();
             share = self.report(reports).await;
             for status in &led {
                 let range = status.descriptor.id;
-                let mut outcome = self.splitter.limit_size(status).await;
-                if let (Ok(()), Some(meter)) = (&outcome, meters.get_mut(&range)) {
-                    outcome = self.split_if_busy(status, &mut meter.busy).await;
-                }
-                if let Err(error) = outcome {
+                if let Some(meter) = meters.get_mut(&range)
+                    && let Err(error) = self.split_if_busy(status, &mut meter.busy).await
+                {
                     tracing::debug!(%range, %error, "the split check failed, and will be retried");
                 }
             }

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use keyspace::NodeId;
 use ranges::replica::load::Window;
 
-use crate::halving;
 use crate::layout::{Layout, Position};
+use crate::split_keys;
 
 /// The fewest pairs of samples that show a pattern.
 const PAIRS_MIN: usize = 32;
@@ -57,7 +57,7 @@ impl GatewayOrder {
         let parts: Vec<&[Request]> = self.0.chunk_by(|a, b| a.gateway == b.gateway).filter(is_part).collect();
         let neighbours = parts.windows(2).filter_map(|pair| Some((pair[0].last()?, pair[1].first()?)));
         let borders = neighbours.filter(|(before, at)| before.gateway != at.gateway);
-        borders.filter_map(|(before, at)| halving::between_values(&before.position, &at.position)).collect()
+        borders.filter_map(|(before, at)| split_keys::between_values(&before.position, &at.position)).collect()
     }
 }
 
