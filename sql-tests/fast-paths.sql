@@ -127,7 +127,7 @@ SELECT count(*) FROM pg_class c JOIN pg_attribute a ON a.attrelid = c.oid WHERE 
 UPDATE essay SET n = 1
 SELECT n, md5(body) FROM essay
 
--- case: forwarded write
+-- case: forwarded statement
 -- node: 3
 UPDATE item SET b = 2 WHERE id = 2 RETURNING b
 

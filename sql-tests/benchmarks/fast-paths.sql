@@ -192,8 +192,8 @@ UPDATE essay SET n = n + 1;
 \timing off
 ROLLBACK;
 
--- case: forwarded write
--- off: cairn.disabled_fast_paths=forwarded write
+-- case: forwarded statement
+-- off: cairn.disabled_fast_paths=forwarded statement
 -- nodes: 2
 -- gateway: 2
 -- delay: 1

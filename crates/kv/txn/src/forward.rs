@@ -12,6 +12,8 @@
 //! The *write scope* is a list of disjoint spans that hold few rows, often just one key. The transaction writes in its write scope if it
 //! writes anything, and commits at or below the deadline. So the gateway learns the outcome from the write scope alone, even if the
 //! proxy has died.
+//!
+//! A query needs none of that. It reads at a timestamp that the proxy fetches, and without a response the gateway runs it again.
 
 pub(crate) mod ids;
 
@@ -54,6 +56,8 @@ pub enum Forwarded {
     /// It has committed. The rows are in the order of the write scope's spans, and within each in key order.
     Written(Vec<WrittenRow>),
     Unchanged,
+    /// A query has returned these rows, which the SQL layer has encoded.
+    Read(Bytes),
     /// It has had no effect, so the gateway runs the statement.
     Declined,
     /// Like `Declined`, and the proxy would decline this request again. It has not begun a speculative transaction.
@@ -94,6 +98,7 @@ pub struct ProxyTicket {
     deadline: Timestamp,
     /// The transaction reads at it, and makes its hidden row ids from it, so that they follow those of earlier statements.
     start: UnusedTimestamp,
+    /// Empty for a query.
     pub write_scope: Vec<Span>,
 }
 
@@ -110,9 +115,8 @@ impl TxnClient {
     }
 
     /// The other node that is known to lead the start of each span.
-    pub fn proxy_of(&self, write_scope: &[Span]) -> Option<NodeId> {
-        let router = &self.shared.router;
-        let mut leaders = write_scope.iter().map(|span| router.remote_leader(&*router.cached(&span.start)?));
+    pub fn proxy_of(&self, spans: &[Span]) -> Option<NodeId> {
+        let mut leaders = spans.iter().map(|span| Some(self.shared.router.route_to_remote_leader(&span.start)?.0));
         let first = leaders.next()??;
         leaders.all(|leader| leader == Some(first)).then_some(first)
     }
@@ -162,22 +166,18 @@ impl TxnClient {
         request: &ForwardRequest,
         run: impl FnOnce(ProxyTicket) -> BoxFuture<'a, ProxyReply>,
     ) -> ForwardResponse {
-        let (id, deadline) = (TxnId(request.txn), Timestamp(request.deadline));
         let Ok(fresh) = self.shared.fresh().await else { return ForwardResponse::default() };
         let (start, spare) = UnusedTimestamp::issued_with_spare(fresh);
-        if !self.shared.received_ids.admit(id, deadline, start.get().at) {
-            probe!("forwarded_write_not_admitted");
-            return ForwardResponse::default();
-        }
-        let span = |span: &ScopeSpan| Span::new(Key::new(span.start.clone()), Key::new(span.end.clone()));
-        let write_scope = match &request.spans[..] {
-            [] => vec![Span::point(Key::new(request.first_key.clone()))],
-            spans => spans.iter().map(span).collect(),
-        };
-        let ProxyReply { outcome, generated, footprint } = run(ProxyTicket { id, deadline, start, write_scope }).await;
+        let Some(ticket) = self.admit_forwarded(request, start) else { return ForwardResponse::default() };
+        let ProxyReply { outcome, generated, footprint } = run(ticket).await;
+        let mut read = Bytes::new();
         let (status, mut rows) = match outcome {
             Some(Forwarded::Written(rows)) => (Status::Written, rows),
             Some(Forwarded::Unchanged) => (Status::Unchanged, Vec::new()),
+            Some(Forwarded::Read(rows)) => {
+                read = rows;
+                (Status::Read, Vec::new())
+            }
             Some(Forwarded::Declined) => (Status::Declined, Vec::new()),
             Some(Forwarded::Unsupported) => (Status::Unsupported, Vec::new()),
             None => (Status::Unknown, Vec::new()),
@@ -197,6 +197,41 @@ impl TxnClient {
             generated,
             ranges,
             nodes,
+            rows: read,
+        }
+    }
+
+    fn admit_forwarded(&self, request: &ForwardRequest, start: UnusedTimestamp) -> Option<ProxyTicket> {
+        let (now, ids) = (start.get().at, &self.shared.received_ids);
+        if request.is_query() {
+            probe!("forwarded_query_admitted");
+            // No write can commit by this deadline.
+            let ticket = ProxyTicket { id: now.into(), deadline: Timestamp::ZERO, start, write_scope: Vec::new() };
+            return ids.is_open_at(now).then_some(ticket);
+        }
+        let (id, deadline) = (TxnId(request.txn), Timestamp(request.deadline));
+        if !ids.admit(id, deadline, now) {
+            probe!("forwarded_write_not_admitted");
+            return None;
+        }
+        let span = |span: &ScopeSpan| Span::new(Key::new(span.start.clone()), Key::new(span.end.clone()));
+        let write_scope = match &request.spans[..] {
+            [] => vec![Span::point(Key::new(request.first_key.clone()))],
+            spans => spans.iter().map(span).collect(),
+        };
+        Some(ProxyTicket { id, deadline, start, write_scope })
+    }
+
+    /// Has the leader of `first_key` run a query that makes so many `reads`. The result is never `Written` or `Unchanged`.
+    pub async fn forward_query(&self, first_key: &Key, reads: u32, statement: Bytes) -> Forwarded {
+        let router = &self.shared.router;
+        let Some((leader, route)) = router.route_to_remote_leader(first_key) else { return Forwarded::Declined };
+        let request = ForwardRequest { first_key: first_key.to_bytes(), statement, reads, ..ForwardRequest::default() };
+        let response = router.forward(&route, leader, request).await;
+        match response.status() {
+            Status::Read => Forwarded::Read(response.rows),
+            Status::Unsupported => Forwarded::Unsupported,
+            _ => Forwarded::Declined,
         }
     }
 
@@ -225,9 +260,7 @@ impl<'c> Forwarding<'c> {
     pub fn send<'a>(&'a self, write_scope: &'a [Span], statement: Bytes) -> BoxFuture<'a, ProxyReply> {
         Box::pin(async move {
             let (shared, first) = (&self.client.shared, &write_scope[0].start);
-            let route = shared.router.cached(first);
-            let Some((leader, route)) = route.and_then(|route| Some((shared.router.remote_leader(&route)?, route)))
-            else {
+            let Some((leader, route)) = shared.router.route_to_remote_leader(first) else {
                 return Forwarded::Declined.into();
             };
             let is_one_key = matches!(write_scope, [span] if span.as_point().is_some());
@@ -239,6 +272,7 @@ impl<'c> Forwarding<'c> {
                 first_key: first.to_bytes(),
                 statement,
                 spans,
+                reads: 0,
             };
             shared.metrics.writes_forwarded.inc();
             let response = shared.router.forward(&route, leader, request).await;
@@ -256,7 +290,7 @@ impl<'c> Forwarding<'c> {
                 Status::Unchanged => Some(Forwarded::Unchanged),
                 Status::Declined => Some(Forwarded::Declined),
                 Status::Unsupported => Some(Forwarded::Unsupported),
-                Status::Unknown => None,
+                Status::Unknown | Status::Read => None,
             };
             if let Some(Forwarded::Written(rows)) = &outcome {
                 shared.note_own_commit(self.id, rows.iter().map(|row| row.key.clone()));

@@ -9,14 +9,14 @@ use catalog::{Catalog, TriggerTiming};
 use functions::Expr;
 use keyspace::Key;
 use planner::plan::write::Operation;
-use planner::plan::{Conversion, KeyMatch, KeyRange, KeyRanges, Modify, Node, Plan, Scan};
+use planner::plan::{Modify, Node, Plan, Scan};
 use sqlstate::SqlResult;
 use txn::WrittenRow;
-use types::keys::KeyColumn;
 use types::rows::Layout;
 use types::{Datum, Oid, Row};
 
 pub use self::insertion::{Insertion, WriteScope};
+use crate::key_part::KeyPart;
 use crate::row_format::{Formats, TableFormat, decode_row, malformed};
 
 /// An INSERT of a few rows, or an UPDATE or DELETE whose condition includes the whole primary key, whatever else the write has
@@ -33,14 +33,8 @@ pub struct RowWrite {
 }
 
 enum Target {
-    Row(Vec<Part>),
+    Row(Vec<KeyPart>),
     NewRows(Insertion),
-}
-
-/// A part of a primary key.
-enum Part {
-    Param(usize),
-    Const(Datum),
 }
 
 /// What a write leaves to its client besides the count of rows.
@@ -126,7 +120,7 @@ impl RowWrite {
 }
 
 /// The primary key of the one row that an UPDATE or DELETE can reach.
-fn named_row(node: &Modify, format: &TableFormat) -> Option<Vec<Part>> {
+fn named_row(node: &Modify, format: &TableFormat) -> Option<Vec<KeyPart>> {
     let mut input = &node.input;
     while let Node::Filter { input: below, .. } | Node::Project { input: below, .. } = &input.node {
         input = &**below;
@@ -137,31 +131,17 @@ fn named_row(node: &Modify, format: &TableFormat) -> Option<Vec<Part>> {
     }
 }
 
-fn primary_key_parts(scan: &Scan, format: &TableFormat) -> Option<Vec<Part>> {
-    let KeyRanges::Some(ranges) = &scan.ranges else { return None };
-    let [KeyRange { equal, .. }] = &ranges[..] else { return None };
+fn primary_key_parts(scan: &Scan, format: &TableFormat) -> Option<Vec<KeyPart>> {
     let primary = format.primary();
-    if scan.index != primary.id || equal.len() != primary.key.len() {
-        return None;
-    }
-    let part = |(value, (column, _)): (&KeyMatch, &(KeyColumn, usize))| match value {
-        KeyMatch::Value(value) if Conversion::between(column.ty, value.ty()) != Some(Conversion::None) => None,
-        KeyMatch::Value(Expr::Param { index, .. }) => Some(Part::Param(*index)),
-        KeyMatch::Value(Expr::Const { value, .. }) => Some(Part::Const(value.clone())),
-        _ => None,
-    };
-    equal.iter().zip(&primary.key).map(part).collect()
+    let parts = KeyPart::leading(KeyPart::matches_of(scan).filter(|_| scan.index == primary.id)?, primary);
+    (parts.len() == primary.key.len()).then_some(parts)
 }
 
 /// `None` if a part is NULL, so that no row matches.
-fn key_of(format: &TableFormat, parts: &[Part], params: &[Datum]) -> SqlResult<Option<Key>> {
-    let value = |part: &Part| match part {
-        Part::Param(index) => params[*index].clone(),
-        Part::Const(value) => value.clone(),
-    };
+fn key_of(format: &TableFormat, parts: &[KeyPart], params: &[Datum]) -> SqlResult<Option<Key>> {
     match parts {
-        [part] => format.primary().point(&[value(part)]),
-        parts => format.primary().point(&parts.iter().map(value).collect::<Vec<_>>()),
+        [part] => format.primary().point(&[part.value(params)]),
+        parts => format.primary().point(&parts.iter().map(|part| part.value(params)).collect::<Vec<_>>()),
     }
 }
 

@@ -13,63 +13,31 @@ use types::Oid;
 
 use crate::SessionState;
 
-/// Beyond this many, the idle sessions are dropped.
-const IDLE_MAX: usize = 512;
-
+/// The proxy sessions that are running a statement.
 #[derive(Default)]
-pub struct Proxies(Mutex<Pool>);
+pub struct Proxies(Mutex<BTreeMap<u32, Arc<SessionState>>>);
 
-#[derive(Default)]
-struct Pool {
-    /// The idle sessions, by the encoded image of their role and settings.
-    idle: BTreeMap<Vec<u8>, Vec<Arc<SessionState>>>,
-    idle_count: usize,
-    busy: BTreeMap<u32, Arc<SessionState>>,
-}
-
-/// A proxy session while it runs a statement.
-pub struct Proxy<'a> {
+/// Lists a proxy session until it is dropped.
+pub struct Busy<'a> {
     proxies: &'a Proxies,
-    pub state: Arc<SessionState>,
-    image: Vec<u8>,
-    pub is_reusable: bool,
+    id: u32,
 }
 
 impl Proxies {
-    /// `None` if the image is not understood.
-    pub fn take(&self, image: Vec<u8>, new_id: impl FnOnce() -> u32, now: i64) -> Option<Proxy<'_>> {
-        let idle = self.0.lock().take_idle(&image);
-        let state = idle.or_else(|| from_image(&image, new_id(), now).map(Arc::new))?;
-        let is_unique = Arc::ptr_eq(self.0.lock().busy.entry(state.id).or_insert_with(|| state.clone()), &state);
-        is_unique.then(|| Proxy { proxies: self, state, image, is_reusable: false })
+    /// `None` if another busy session has the same id.
+    pub fn enter(&self, state: &Arc<SessionState>) -> Option<Busy<'_>> {
+        let is_unique = Arc::ptr_eq(self.0.lock().entry(state.id).or_insert_with(|| state.clone()), state);
+        is_unique.then(|| Busy { proxies: self, id: state.id })
     }
 
     pub fn busy(&self) -> Vec<Arc<SessionState>> {
-        self.0.lock().busy.values().cloned().collect()
+        self.0.lock().values().cloned().collect()
     }
 }
 
-impl Pool {
-    fn take_idle(&mut self, image: &[u8]) -> Option<Arc<SessionState>> {
-        let sessions = self.idle.get_mut(image)?;
-        let state = sessions.pop()?;
-        if sessions.is_empty() {
-            self.idle.remove(image);
-        }
-        self.idle_count -= 1;
-        Some(state)
-    }
-}
-
-impl Drop for Proxy<'_> {
+impl Drop for Busy<'_> {
     fn drop(&mut self) {
-        let pool = &mut *self.proxies.0.lock();
-        let Some(state) = pool.busy.remove(&self.state.id).filter(|_| self.is_reusable) else { return };
-        if pool.idle_count == IDLE_MAX {
-            (pool.idle, pool.idle_count) = Default::default();
-        }
-        pool.idle.entry(std::mem::take(&mut self.image)).or_default().push(state);
-        pool.idle_count += 1;
+        self.proxies.0.lock().remove(&self.id);
     }
 }
 
@@ -91,7 +59,8 @@ pub fn image_of(state: &SessionState) -> Vec<u8> {
     SessionImage { user: Some(named(&state.user)), database: Some(named(&state.database)), settings }.encode_to_vec()
 }
 
-fn from_image(image: &[u8], id: u32, now: i64) -> Option<SessionState> {
+/// A new proxy session. `None` if the image is not understood.
+pub fn from_image(image: &[u8], id: u32, now: i64) -> Option<SessionState> {
     let SessionImage { user, database, settings } = SessionImage::decode(image).ok()?;
     let identity = |named: Named| Identity { oid: Oid(named.oid), name: named.name.into() };
     let setting = |Setting { name, value }: Setting| {

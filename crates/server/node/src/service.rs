@@ -33,6 +33,7 @@ pub struct Membership {
     pub peers: Peers,
     pub txn: txn::TxnClient,
     pub sql: Arc<gateway::Server>,
+    pub proxies: sql::session::ProxySessions,
     pub traffic: Arc<Traffic>,
     pub timeline: Arc<Collector>,
     pub collection_steps: Arc<Steps>,
@@ -175,8 +176,8 @@ impl Membership {
                 Ok(ClusterReply::Sessions { answer: self.sql.answer(question).await })
             }
             ClusterRequest::Forward(request) => {
-                self.store.note_forwarded(from, &Key::new(request.first_key.clone()));
-                let run = sql::session::proxy_for(&self.sql, &request.statement);
+                self.store.note_forwarded(from, &Key::new(request.first_key.clone()), request.range_requests());
+                let run = self.proxies.runner(&request.statement);
                 Ok(ClusterReply::Forwarded(self.txn.serve_forwarded(&request, run).await))
             }
             ClusterRequest::RefuseSessions => {

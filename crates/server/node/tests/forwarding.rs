@@ -31,7 +31,7 @@ pub async fn start() -> (Cluster, Client) {
 }
 
 pub async fn forwarded(client: &Client) -> u64 {
-    run(client, "SELECT uses FROM cairn.fast_paths WHERE name = 'forwarded write'").await.parse().unwrap()
+    run(client, "SELECT uses FROM cairn.fast_paths WHERE name = 'forwarded statement'").await.parse().unwrap()
 }
 
 pub fn set_fate(cluster: &Cluster, of_response: bool, fate: Fate) {

@@ -100,7 +100,7 @@ async fn each_insert_into_a_table_without_a_key_keeps_its_row() {
     for (n, insert) in (1..=30).zip(inserts.cycle()) {
         far.batch_execute(&insert.replace('@', &n.to_string())).await.unwrap();
     }
-    for path in ["forwarded write", "validated commit"] {
+    for path in ["forwarded statement", "validated commit"] {
         let uses = run(&far, &format!("SELECT uses FROM cairn.fast_paths WHERE name = '{path}'")).await;
         assert!(uses.parse::<u32>().unwrap() >= 10, "{path}: {uses}");
     }

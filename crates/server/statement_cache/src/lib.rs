@@ -10,7 +10,7 @@ mod plan_table;
 mod planned;
 
 use std::ops::Range;
-use std::sync::atomic::{AtomicU8, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU8, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 
 use catalog::{Catalog, SearchPath};
@@ -64,6 +64,7 @@ pub struct Prepared {
     plans: SharedTable<Arc<PlanSettings>, Planned>,
     /// See [`Prepared::likely_needs`].
     likely_needs: AtomicU8,
+    is_likely_small_query: AtomicBool,
 }
 
 impl Prepared {
@@ -99,6 +100,7 @@ impl Prepared {
             literals: None,
             plans: Arc::default(),
             likely_needs: AtomicU8::new(Needs::USUAL.0),
+            is_likely_small_query: AtomicBool::new(false),
         }
     }
 
@@ -227,6 +229,7 @@ impl Prepared {
     fn keep(&self, planned: &Arc<Planned>, budget: &Arc<PlanBudget>) {
         planned.keep_in(&self.plans, planned.settings().clone(), budget);
         self.likely_needs.store(planned.needs.0, Relaxed);
+        self.is_likely_small_query.store(planned.small_query.is_some(), Relaxed);
     }
 
     pub fn forget_plans(&self) {
@@ -241,6 +244,11 @@ impl Prepared {
     /// The needs of its newest plan, which the plan under the current catalog very likely shares.
     pub fn likely_needs(&self) -> Needs {
         Needs(self.likely_needs.load(Relaxed))
+    }
+
+    /// True if its newest plan has a [`Planned::small_query`].
+    pub fn is_likely_small_query(&self) -> bool {
+        self.is_likely_small_query.load(Relaxed)
     }
 
     /// True for a statement in the body of a routine or of a DO block.

@@ -1,12 +1,12 @@
 //! A plan, what the runner needs to know about it, and the conditions under which it can be reused.
 
 use std::hash::{Hash, Hasher};
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 
 use catalog::{Catalog, CatalogReads, Requirement, Securable, ServerVersion, TableUses};
 use env::FastPath;
-use executor::{Formats, RowWrite, SettingUse};
+use executor::{Formats, RowWrite, SettingUse, SmallQuery};
 use functions::Expr;
 use planner::bind::{Bound, CatalogColumn, CurrentOf, CursorKey};
 use planner::plan::{Field, Node, Plan};
@@ -16,7 +16,7 @@ use types::{FunctionId, Oid, SqlType};
 
 use crate::literals::Lifting;
 use crate::plan_table::{PlanBudget, SharedTable};
-use crate::{Need, Needs, PlanStatistics, Prepared};
+use crate::{Need, Needs, PlanStatistics, Prepared, Shortcut};
 
 pub struct Planned {
     pub plan: Plan,
@@ -63,9 +63,13 @@ pub struct Planned {
     /// The query id and the plan id of `pg_stat_statements`, once they have been needed.
     pub identity: OnceLock<(i64, u64)>,
     pub row_write: Option<RowWrite>,
+    /// Set only if a proxy provides all that it needs.
+    pub small_query: Option<SmallQuery>,
     pub needs: Needs,
     /// Set once it is known that no proxy can run the statement, for a reason that the plan does not show.
     pub needs_client: AtomicBool,
+    /// The runs of a small query that stay at the gateway, because a proxy has declined it.
+    pub runs_at_gateway: AtomicU8,
     /// See [`Planned::count_run`].
     runs: AtomicUsize,
     /// The descriptors and name lookups from which the plan was made.
@@ -131,12 +135,16 @@ impl Planned {
         needs.add((is_historic || !bound.catalog_columns.is_empty()).then_some(Need::GeneralPath));
         needs.add(calls_volatile_routine.then_some(Need::Session));
         let formats = Arc::<Formats>::default();
+        let is_portable_query =
+            needs.allow(Shortcut::Forwarding) && !needs.contains(Need::Locks) && cursor_keys.is_empty();
         Planned {
             declarations: bound.declarations,
             catalog_columns: bound.catalog_columns,
             has_dependent_literals: bound.has_dependent_literals,
             row_write: RowWrite::of(&plan, catalog, &formats),
+            small_query: is_portable_query.then(|| SmallQuery::of(&plan, catalog, &formats)).flatten(),
             needs,
+            runs_at_gateway: AtomicU8::new(0),
             needs_client: AtomicBool::new(false),
             bytes: 0,
             tag: tag(prepared.statement.as_ref()),

@@ -9,7 +9,8 @@ use sim::workload::{History, Interface, Kind, Shift};
 
 use crate::support::{form, gateway};
 
-const PROBES: [&str; 5] = [
+const PROBES: [&str; 6] = [
+    "forwarded_query_admitted",
     "read_at_leaders_timestamp",
     "read_without_timestamp",
     "locked_at_leaders_timestamp",

@@ -55,6 +55,11 @@ impl ReceivedIds {
         self.0.lock().incarnation = Some(incarnation);
     }
 
+    /// True if the node takes sessions that begin at this timestamp.
+    pub fn is_open_at(&self, at: Timestamp) -> bool {
+        self.0.lock().incarnation.is_some_and(|incarnation| incarnation < at)
+    }
+
     /// True if the id has certainly not been run here, and can still commit. `now` comes from the oracle.
     pub fn admit(&self, txn: TxnId, deadline: Timestamp, now: Timestamp) -> bool {
         let received = &mut *self.0.lock();

@@ -1,5 +1,6 @@
-//! Routes a forwarded write. Unlike other requests, it is sent only once.
+//! Routes a forwarded statement. Unlike other requests, it is sent only once.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use keyspace::{Key, NodeId};
@@ -41,9 +42,15 @@ impl Router {
         (is_confirmed && self.network.is_connected(leader)).then_some(leader)
     }
 
+    /// The cached route of `key` with its [`Router::remote_leader`].
+    pub fn route_to_remote_leader(&self, key: &[u8]) -> Option<(NodeId, Arc<Route>)> {
+        let route = self.cached(key)?;
+        Some((self.remote_leader(&route)?, route))
+    }
+
     /// Brings the cached route of `key` up to date if it names no other node as the leader. Returns true if it then does.
     pub async fn find_remote_leader(&self, key: &Key) -> bool {
-        let is_known = || self.cached(key).is_some_and(|route| self.remote_leader(&route).is_some());
+        let is_known = || self.route_to_remote_leader(key).is_some();
         if !is_known() {
             self.cached(key).inspect(|route| self.forget(route));
             let _found_again_by_the_general_path = self.route(key, &mut Backoff::new()).await;

@@ -17,6 +17,7 @@ use maintenance::loads::Loads;
 use maintenance::merges::Merges;
 use maintenance::moves::Mover;
 use maintenance::regrouping::Regrouping;
+use maintenance::sizes::Sizes;
 use maintenance::slices::SliceAllocator;
 use maintenance::splits::Splitter;
 use maintenance::table_rules::TableRules;
@@ -141,6 +142,7 @@ impl Node {
             peers: peers.clone(),
             txn: txn.clone(),
             sql: sql.clone(),
+            proxies: sql::session::ProxySessions::new(sql.clone()),
             traffic: traffic.clone(),
             timeline: self.0.timeline.clone(),
             collection_steps: self.0.collection_steps.clone(),
@@ -197,7 +199,14 @@ impl Node {
     fn spawn_range_maintenance(&self) {
         let Inner { env, store, placement, txn, sql, mover, traffic, stopping, .. } = &*self.0;
         let layouts = Layouts::new(sql.clone());
-        let splitter = Splitter::new(env.clone(), store.clone(), txn.clone(), placement.clone(), layouts.clone());
+        let splitter = Splitter {
+            env: env.clone(),
+            store: store.clone(),
+            txn: txn.clone(),
+            placement: placement.clone(),
+            layouts: layouts.clone(),
+        };
+        env.spawn("sizes", Sizes::new(splitter.clone()).run(stopping.subscribe()));
         let loads = Loads {
             env: env.clone(),
             store: store.clone(),

@@ -32,7 +32,7 @@ pub use syntax::ast::CopyFormat;
 
 use self::admission::Admission;
 pub use self::extended::Bind;
-pub use self::forwarded::proxy_for;
+pub use self::forwarded::ProxySessions;
 pub use self::job::{JobSession, Outcome};
 pub use self::login::{MAX_CONNECTIONS_LIMIT, Startup};
 pub use crate::statement::owner_settings::view_settings;

@@ -114,7 +114,7 @@ impl Execution {
         Execution { running: Some(operators), styles, ..Execution::new(ResultShape::Planned(planned)) }
     }
 
-    /// A write of `count` rows that has finished, as on another node, with the rows of its RETURNING list.
+    /// A statement that has finished, as on another node, with the rows that it returns. `count` are those that it has changed.
     pub(super) fn of_finished(planned: Arc<Planned>, count: usize, rows: Vec<Row>) -> Execution {
         Execution { count: count as u64, ready: rows.into(), ..Execution::new(ResultShape::Planned(planned)) }
     }

@@ -27,10 +27,11 @@ use syntax::ast::Statement;
 use txn::{Forwarded, TxnError};
 use types::{Datum, Oid};
 
+use super::planning::Invocation;
 use super::{Execution, Planned, Request, StatementContext, locks};
 
 /// A larger statement gains little, and the proxy keeps session images in memory.
-const STATEMENT_BYTES_MAX: usize = 32 << 10;
+pub(super) const STATEMENT_BYTES_MAX: usize = 32 << 10;
 
 /// A statement as it is planned under the session's last catalog, which may be outdated.
 pub struct Expected {
@@ -39,26 +40,63 @@ pub struct Expected {
     catalog: Arc<Catalog>,
 }
 
+/// True if the cluster can run a statement of this session at another node.
+pub fn has_proxies(cx: &StatementContext) -> bool {
+    // A proxy would run the statement at the normal priority.
+    cx.server().config.txn.may_begin_elsewhere() && TaskPriority::current() == TaskPriority::Normal
+}
+
 /// True if the statement is a write, and the cluster can run such a write at another node.
 pub fn may_apply(cx: &StatementContext, request: Request<'_>) -> bool {
-    let is_write =
-        matches!(request.prepared.statement, Some(Statement::Insert(_) | Statement::Update(_) | Statement::Delete(_)));
-    // A proxy would run the statement at the normal priority.
-    is_write && cx.server().config.txn.may_begin_elsewhere() && TaskPriority::current() == TaskPriority::Normal
+    matches!(request.prepared.statement, Some(Statement::Insert(_) | Statement::Update(_) | Statement::Delete(_)))
+        && has_proxies(cx)
+}
+
+/// Plans a statement under the session's last catalog. `None` unless it could begin to run with that plan at once.
+pub(super) fn expected_plan(cx: &StatementContext, request: Request<'_>) -> Option<(Invocation, Arc<Catalog>)> {
+    // A session with temporary objects has a catalog of its own, which has no version.
+    let catalog = Some(cx.catalog()).filter(|it| it.version().is_some() && request.outdated_input(it).is_none())?;
+    let invocation = request.plan(cx, &catalog).ok()?;
+    let planned = &invocation.planned;
+    let may_run = planned.current_of.is_empty()
+        && planned.denial.is_none()
+        && request.check_result_type(planned).is_ok()
+        && !locks::may_be_contested(cx, planned);
+    may_run.then_some((invocation, catalog))
+}
+
+/// The statement for a proxy. `None` if a parameter cannot be sent.
+pub(super) fn statement_of(
+    cx: &StatementContext,
+    request: Request<'_>,
+    planned: &Planned,
+    catalog: &Catalog,
+) -> Option<ForwardedStatement> {
+    let declared = planned.params.get(..request.params.len())?;
+    // The stored form of a row lacks its type.
+    if declared.iter().any(|ty| ty.has_parts()) {
+        return None;
+    }
+    let mut parameters = Vec::new();
+    request.params.iter().for_each(|value| types::stored::put(&mut parameters, value));
+    Some(ForwardedStatement {
+        session: session_image(cx),
+        text: request.literals.map_or_else(|| request.prepared.text(), |it| it.text()).to_owned(),
+        parameter_types: declared.iter().map(|ty| ty.oid.0).collect(),
+        parameters,
+        catalog: catalog.version()?.0,
+        started_at: cx.started_at,
+        ..ForwardedStatement::default()
+    })
 }
 
 impl Expected {
-    /// A session with temporary objects has a catalog of its own, which has no version.
     pub fn of(cx: &StatementContext, request: Request<'_>) -> Option<Expected> {
-        let catalog = Some(cx.catalog()).filter(|it| it.version().is_some() && request.outdated_input(it).is_none())?;
-        let invocation = request.plan(cx, &catalog).ok().filter(|it| it.planned.current_of.is_empty())?;
-        let planned = invocation.planned;
-        let write = planned.row_write.as_ref().filter(|_| planned.denial.is_none())?;
-        let write_scope = write_scope_of(cx, write, &invocation.slots, &catalog)?;
+        let (Invocation { planned, slots, .. }, catalog) = expected_plan(cx, request)?;
+        let write = planned.row_write.as_ref()?;
+        let write_scope = write_scope_of(cx, write, &slots, &catalog)?;
         let proxy = cx.server().config.txn.proxy_of(&write_scope.spans)?;
         let applies = write.insertion().is_none_or(|insertion| saves_requests(cx, insertion, proxy, &catalog))
-            && request.check_result_type(&planned).is_ok()
-            && !locks::may_be_contested(cx, &planned)
             && !has_own_slice(cx, write);
         applies.then_some(Expected { planned, write_scope, catalog })
     }
@@ -90,7 +128,7 @@ impl Expected {
         };
         let written = match outcome {
             Forwarded::Written(written) => written,
-            Forwarded::Unchanged => Vec::new(),
+            Forwarded::Unchanged | Forwarded::Read(_) => Vec::new(),
             refusal @ (Forwarded::Declined | Forwarded::Unsupported) => {
                 self.planned.needs_client.fetch_or(matches!(refusal, Forwarded::Unsupported), Ordering::Relaxed);
                 if let Some(returned) =
@@ -108,7 +146,7 @@ impl Expected {
         for (sequence, value) in result.last_values {
             cx.state().sequences(|sequences| sequences.note_nextval(sequence, value));
         }
-        cx.fast_paths().count(FastPath::ForwardedWrite);
+        cx.fast_paths().count(FastPath::ForwardedStatement);
         Ok(Some(Execution::of_finished(self.planned, written.len(), result.rows)))
     }
 
@@ -141,26 +179,10 @@ impl Expected {
 
     /// `None` if the statement cannot be forwarded.
     fn encode(&self, cx: &StatementContext, request: Request<'_>) -> Option<Bytes> {
-        let declared = self.planned.params.get(..request.params.len())?;
-        // The stored form of a row lacks its type.
-        if declared.iter().any(|ty| ty.has_parts()) {
-            return None;
+        let mut statement = statement_of(cx, request, &self.planned, &self.catalog)?;
+        if let Some(insertion) = self.write().insertion() {
+            statement.generated = Some(self.lend_values(cx, insertion)?);
         }
-        let mut parameters = Vec::new();
-        request.params.iter().for_each(|value| types::stored::put(&mut parameters, value));
-        let statement = ForwardedStatement {
-            session: session_image(cx),
-            text: request.literals.map_or_else(|| request.prepared.text(), |it| it.text()).to_owned(),
-            parameter_types: declared.iter().map(|ty| ty.oid.0).collect(),
-            parameters,
-            catalog: self.catalog.version()?.0,
-            started_at: cx.started_at,
-            generated: match self.write().insertion() {
-                Some(insertion) => Some(self.lend_values(cx, insertion)?),
-                None => None,
-            },
-            ..ForwardedStatement::default()
-        };
         let write_scope_bytes: usize = self.write_scope.spans.iter().map(|span| span.start.len()).sum();
         (statement.encoded_len() + write_scope_bytes <= STATEMENT_BYTES_MAX).then(|| statement.encode_to_vec().into())
     }

@@ -30,6 +30,7 @@ mod dump_clients;
 mod error_context;
 pub mod execution;
 mod forward;
+mod forward_query;
 mod guard;
 pub mod history;
 mod host;

@@ -102,6 +102,10 @@ impl NamedStatements {
         self.0.lock().named = ByName::default();
     }
 
+    pub fn is_empty(&self) -> bool {
+        self.0.lock().named.is_empty()
+    }
+
     pub(super) fn mark(&self) -> ByName {
         self.0.lock().named.clone()
     }

@@ -2,6 +2,7 @@
 //!
 //! It commits only if the gateway can derive the statement's whole result from the write scope: the changed rows are exactly those
 //! written there, their stored values hold the RETURNING list and `currval`, and nothing else has happened to the session.
+//! The rows of a [query](super::forward_query) are sent as they are, if they are few.
 //!
 //! A proxy also validates and commits [speculative](super::speculation) transactions, whose results the gateway already has.
 
@@ -16,7 +17,7 @@ use keyspace::{Span, Timestamp};
 use peers::proto::{ForwardedStatement, UsedTable};
 use prost::Message;
 use settings::Modes;
-use sqlstate::SqlResult;
+use sqlstate::{SqlError, SqlResult};
 use statement_cache::Lookup;
 use syntax::ast::IsolationLevel;
 use txn::{Footprint, Forwarded, ProxyReply, ProxyTicket};
@@ -35,6 +36,9 @@ const TIME_MAX: Duration = Duration::from_millis(200);
 
 /// The further time in which a write of a global table is announced to all nodes.
 const ANNOUNCEMENT_TIME_MAX: Duration = Duration::from_millis(700);
+
+/// The size of a query's rows. A gateway streams a larger result to its client.
+const ROWS_BYTES_MAX: usize = 256 << 10;
 
 pub async fn run(session: &Arc<SessionContext>, ticket: ProxyTicket, mut statement: ForwardedStatement) -> ProxyReply {
     let lent = CarriedValues::new(statement.generated.take().unwrap_or_default(), &session.catalog.current());
@@ -73,8 +77,14 @@ async fn run_and_commit(
             execute(&cx, &write_scope, &statement).await
         }
     };
-    let needs_client = session.state.misses_client() || !session.state.take_notices().is_empty();
-    let mut outcome = if needs_client { Forwarded::Unsupported } else { outcome.unwrap_or(Forwarded::Declined) };
+    let has_notices = !session.state.take_notices().is_empty();
+    let mut outcome = match outcome {
+        _ if session.state.misses_client() => Forwarded::Unsupported,
+        // The notices of a query probably depend on its rows.
+        _ if has_notices && write_scope.is_empty() => Forwarded::Declined,
+        _ if has_notices => Forwarded::Unsupported,
+        outcome => outcome.unwrap_or(Forwarded::Declined),
+    };
     if matches!(outcome, Forwarded::Written(_))
         && (commit::await_placement(&cx).await.is_err() || announce_global_writes(&mut cx).await.is_err())
     {
@@ -86,6 +96,7 @@ async fn run_and_commit(
     }
     match commit::commit(&cx).await {
         Ok(()) => Some(outcome),
+        Err(_) if matches!(outcome, Forwarded::Read(_)) => Some(Forwarded::Declined),
         Err(error)
             if error.state() == sqlstate::SERIALIZATION_FAILURE || error.state() == sqlstate::UNIQUE_VIOLATION =>
         {
@@ -145,15 +156,19 @@ async fn execute(cx: &StatementContext, write_scope: &[Span], statement: &Forwar
     };
     cx.state().begin_statement(text, &prepared.source, cx.started_at);
     let request = Request { literals: literals.as_ref(), ..Request::new(&prepared, &params) };
-    let (execution, rows) = retry(cx, Unit::Step, &mut Collect(request)).await.ok()?;
+    let is_query = write_scope.is_empty();
+    let bytes_max = if is_query { ROWS_BYTES_MAX } else { usize::MAX };
+    let (execution, rows) = retry(cx, Unit::Step, &mut Collect { request, bytes_max }).await.ok()?;
     let is_same_catalog = cx.catalog().version() == Some(Timestamp(statement.catalog));
     commit::check_deferred(cx, true).await.ok().filter(|()| is_same_catalog)?;
-
-    outcome_of(cx, write_scope, &execution, &rows)
+    match is_query {
+        true => execution.planned().filter(|planned| !planned.locks).map(|_| Forwarded::Read(rows.into())),
+        false => outcome_of(cx, write_scope, &execution, &rows),
+    }
 }
 
-/// What the gateway is told of a statement that has run and has returned `rows`, if it then commits.
-fn outcome_of(cx: &StatementContext, write_scope: &[Span], execution: &Execution, rows: &[Row]) -> Option<Forwarded> {
+/// What the gateway is told of a write that has run and has returned the encoded `rows`, if it then commits.
+fn outcome_of(cx: &StatementContext, write_scope: &[Span], execution: &Execution, rows: &[u8]) -> Option<Forwarded> {
     let write = execution.planned()?.row_write.as_ref()?;
     let written = cx.session.open()?.txn.writes().writes_in(write_scope).ok()?;
     let Some(mut written) = written.filter(|written| written.len() as u64 == execution.row_count()) else {
@@ -177,31 +192,37 @@ fn outcome_of(cx: &StatementContext, write_scope: &[Span], execution: &Execution
 }
 
 /// True if the statement has returned the derived rows, and has left the derived values in the session.
-fn is_actual_result(cx: &StatementContext, derived: &WriteResult, rows: &[Row]) -> bool {
+fn is_actual_result(cx: &StatementContext, derived: &WriteResult, rows: &[u8]) -> bool {
     let has_values = cx.state().sequences(|sequences| {
         sequences.lastval() == derived.last_values.last().copied()
             && derived.last_values.iter().all(|(sequence, value)| sequences.currval(*sequence) == Some(*value))
     });
-    has_values && stored(&derived.rows) == stored(rows)
+    let mut encoded = Vec::new();
+    encode(&derived.rows, &mut encoded);
+    has_values && encoded == rows
 }
 
-fn stored(rows: &[Row]) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    rows.iter().flatten().for_each(|value| types::stored::put(&mut bytes, value));
-    bytes
+fn encode(rows: &[Row], out: &mut Vec<u8>) {
+    rows.iter().flatten().for_each(|value| types::stored::put(out, value));
 }
 
-/// One attempt, which keeps the rows of RETURNING.
-struct Collect<'a>(Request<'a>);
+/// One attempt, which keeps the encoded rows of the result.
+struct Collect<'a> {
+    request: Request<'a>,
+    bytes_max: usize,
+}
 
 impl Attempt for Collect<'_> {
-    type Output = (Execution, Vec<Row>);
+    type Output = (Execution, Vec<u8>);
 
     async fn run(&mut self, cx: &StatementContext) -> SqlResult<Self::Output> {
-        let (mut execution, mut rows) = (runner::start(cx, self.0, Consumer::Draining, None).await?, Vec::new());
+        let (mut execution, mut rows) = (runner::start(cx, self.request, Consumer::Draining, None).await?, Vec::new());
         while let Some(batch) = cx.guard(execution.next(usize::MAX)).await? {
             if execution.fields().is_some() {
-                rows.extend(batch);
+                encode(&batch, &mut rows);
+            }
+            if rows.len() > self.bytes_max {
+                return Err(SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, "the result is too large to be forwarded"));
             }
         }
         Ok((execution, rows))

@@ -201,13 +201,10 @@ async fn update_catalog(cx: &StatementContext, planned: Arc<Planned>, operators:
     Ok(Execution::of_finished(planned, count, Vec::new()))
 }
 
-/// Counts a run of the plan, and compiles it if it has run often enough. A proxy session runs only one statement.
+/// Counts a run of the plan, and compiles it if it has run often enough.
 fn compile(cx: &StatementContext, snapshot: &StatementSnapshot, planned: &Arc<Planned>) -> Option<Arc<Compiled>> {
     let paths = cx.fast_paths();
-    if !paths.allow(FastPath::CompiledStatement, planned.count_run())
-        || !paths.is_enabled(FastPath::PlanCache)
-        || cx.state().is_proxy()
-    {
+    if !paths.allow(FastPath::CompiledStatement, planned.count_run()) || !paths.is_enabled(FastPath::PlanCache) {
         return None;
     }
     cx.session.compiled.compile(cx.session.conditions(&snapshot.catalog), &snapshot.catalog, planned)

@@ -9,12 +9,14 @@ use statement_cache::{Needs, Shortcut};
 
 use super::execution::Consumer;
 use super::forward::{self, Expected};
+use super::forward_query::ForwardedQuery;
 use super::session_context::Beginning;
 use super::{Execution, Request, ResultWriter, StatementContext, runner, speculation, undated};
 
 enum Path {
     UndatedRead,
     Forwarded(Box<Expected>),
+    ForwardedQuery(Box<ForwardedQuery>),
     /// The statement runs in the session's transaction, which may begin in a special way.
     InSession(Option<Beginning>),
 }
@@ -26,6 +28,7 @@ pub async fn start(cx: &StatementContext, request: Request<'_>, client: &mut Res
         let execution = match choose(cx, request, has_declined) {
             Path::UndatedRead => Box::pin(undated::read(cx, request)).await?,
             Path::Forwarded(expected) => Box::pin(expected.forward(cx, request)).await?,
+            Path::ForwardedQuery(query) => Box::pin(query.run(cx)).await?,
             Path::InSession(beginning) => {
                 if beginning.is_some() {
                     cx.session.transaction().beginning = beginning;
@@ -66,7 +69,8 @@ fn choose(cx: &StatementContext, request: Request<'_>, has_declined: bool) -> Pa
     }
     let is_write = forward::may_apply(cx, request);
     let is_far = cx.server().config.txn.is_far() && is_enabled(FastPath::Speculation);
-    if !is_write && !is_far && !is_global {
+    let is_small_query = may_leave_session && !is_far && request.prepared.is_likely_small_query();
+    if !is_write && !is_far && !is_global && !is_small_query {
         return Path::InSession(None);
     }
 
@@ -74,15 +78,18 @@ fn choose(cx: &StatementContext, request: Request<'_>, has_declined: bool) -> Pa
     // A proxy would commit even if this node had lost the session's advisory locks by then (rule 59). A session with temporary
     // objects has a catalog of its own, which a proxy lacks.
     let may_use_proxy = !cx.state().advisory.holds_any() && cx.catalog().version().is_some();
-    if is_write
-        && is_enabled(FastPath::ForwardedWrite)
-        && may_leave_session
+    if may_leave_session
         && may_use_proxy
         && !is_retry
         && !cx.session.has_block()
-        && let Some(expected) = Expected::of(cx, request).filter(Expected::is_portable)
+        && is_enabled(FastPath::ForwardedStatement)
     {
-        return Path::Forwarded(Box::new(expected));
+        if is_write && let Some(expected) = Expected::of(cx, request).filter(Expected::is_portable) {
+            return Path::Forwarded(Box::new(expected));
+        }
+        if is_small_query && let Some(query) = ForwardedQuery::of(cx, request) {
+            return Path::ForwardedQuery(Box::new(query));
+        }
     }
 
     if cx.session.block_is(|block| block.has_begun) {

@@ -1,6 +1,6 @@
 //! The client of a history workload. It runs the same [`Statement`]s through the key-value interface or through SQL sessions.
 //!
-//! Only sessions reach forwarded writes, point reads without a timestamp, a block's first lock with its timestamp, validated
+//! Only sessions reach forwarded statements, point reads without a timestamp, a block's first lock with its timestamp, validated
 //! commits and stale reads. Each session is a superuser or an ordinary role, and either prepares its statements or sends simple queries.
 
 mod connection;
@@ -141,10 +141,10 @@ impl Client {
             settings: settings.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
             ..Startup::default()
         };
-        let prepares = self.random.chance(0.5);
+        let (prepares, reads_twice) = (self.random.chance(0.5), self.random.chance(0.3));
         let connect = async move {
             let client = SqlClient::start(&world, errors, &server, startup).await;
-            client.map(|client| SqlTable { client, name: table, prepares })
+            client.map(|client| SqlTable { client, name: table, prepares, reads_twice })
         };
         let connection = Connection::open(&gateway, connect).await?;
         self.connections.push(connection.clone());

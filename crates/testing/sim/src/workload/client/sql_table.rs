@@ -33,12 +33,21 @@ pub(super) struct SqlTable {
     pub name: String,
     /// Whether the session prepares its statements, or sends them as simple queries.
     pub prepares: bool,
+    /// Whether it reads each row a second time, in a subquery. Such a query may be forwarded.
+    pub reads_twice: bool,
 }
 
 impl SqlTable {
     /// `staleness` is for a read outside a transaction block.
     pub async fn execute(&mut self, statement: &Statement, staleness: Option<Duration>) -> SqlResult<Vec<Numbers>> {
-        let select = format!("SELECT numbers FROM {}{}", self.name, staleness.map(as_of).unwrap_or_default());
+        let (table, as_of) = (&self.name, staleness.map(as_of).unwrap_or_default());
+        let select = match statement {
+            Statement::Get { locks: false, .. } | Statement::Scan(_) if self.reads_twice => {
+                let is_same = "part = found.part AND major = found.major AND minor = found.minor";
+                format!("SELECT (SELECT numbers FROM {table} WHERE {is_same}) FROM {table} AS found{as_of}")
+            }
+            _ => format!("SELECT numbers FROM {table}{as_of}"),
+        };
         let (text, values) = sql::statement(statement, &self.name, &select);
         // Only one of the two statements has an effect, so they need no transaction block.
         if let Some((update, values)) = sql::update(statement, &self.name)
