@@ -7,6 +7,10 @@
 //! A routine, a scan or a schema change can pause at a *gate*, an advisory lock that a control session holds until a
 //! later step. A seed does not fix which of two released sessions runs first, so a finding may need several runs.
 //!
+//! It does not cover needless waits, deadlocks, the effects of triggers, COPY, the extended protocol, roles, large tables, write skew
+//! or failures of nodes. It also reports `commit-order`, a difference from PostgreSQL (docs/reference/compatibility.md), and 40001 at
+//! READ COMMITTED on an overloaded machine (protocol.md, rule 22).
+//!
 //! After a change of the model or the generator, run the fuzzer on PostgreSQL 15, where it must find nothing. That
 //! needs a superuser, and a `max_prepared_transactions` of at least 3.
 #![expect(clippy::disallowed_methods, reason = "a client of real servers uses the real clock and runtime")]

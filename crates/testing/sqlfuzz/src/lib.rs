@@ -4,6 +4,10 @@
 //! optimiser or its fast paths off. A difference is shrunk to a short script. The fuzzer is an ordinary client and
 //! shares no code with the server.
 //!
+//! It does not cover COPY, templates, role memberships, column privileges, several owners, most cursors and deferred constraints, or
+//! functions that its generator does not name. About once in 15,000 statements it reports a needless error of privileges
+//! (docs/reference/known-faults.md).
+//!
 //! # What SQL leaves open
 //!
 //! * Rows are compared as multisets unless ORDER BY is total.
