@@ -394,18 +394,20 @@ impl NodeModel<'_> {
         if let Some(begun) = self.move_of(entry) {
             return self.continue_move(entry, leader, begun, &members);
         }
-        let remove =
-            |learner| Some((Action::remove(vec![learner]), format!("{0} of {0} vote without it", voters.len())));
-        let Some(&learner) = ready.first() else {
-            // The learner may be the replacement of a voter whose death this leader of the system range has yet to notice.
-            let is_spare = self.situation.may_balance && voters.iter().all(|voter| self.is_live(voter.node));
-            return remove(*learners.first().filter(|_| is_spare)?);
-        };
+        let learner = *ready.first().or(learners.first())?;
         let (leaves, after) = self.leaver(entry, voters, learner.node)?;
+        let before = self.topology.penalty(entry.descriptor.id, voters.iter().map(|voter| voter.node));
+        if ready.is_empty() {
+            // All parts of a busy range inherit its learner. They would be copied to one node before their leaders could spread.
+            let is_burden = after >= before && self.loads.is_overloaded(leader);
+            // It may be the replacement of a voter whose death this leader of the system range has yet to notice.
+            let is_spare = self.situation.may_balance && voters.iter().all(|voter| self.is_live(voter.node));
+            return (is_burden && is_spare)
+                .then(|| (Action::remove(vec![learner]), format!("{leader} is too busy to copy it")));
+        }
         if !self.may_replace(entry, leader, voters, leaves) {
             return None;
         }
-        let before = self.topology.penalty(entry.descriptor.id, voters.iter().map(|voter| voter.node));
         if after < before {
             let why = self.why_moved(entry, leaves.node, before, after);
             return self.replace(entry, leader, leaves, learner, why);
@@ -415,7 +417,7 @@ impl NodeModel<'_> {
             let why = format!("{} is fuller", leaves.node);
             return self.replace(entry, leader, leaves, learner, why);
         }
-        remove(learner)
+        Some((Action::remove(vec![learner]), format!("{0} of {0} vote without it", voters.len())))
     }
 
     /// False while another voter lags, because `old` may then be part of a bare majority.

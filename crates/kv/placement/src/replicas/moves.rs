@@ -5,7 +5,8 @@
 //!   add a learner ──► it catches up ──► it replaces the voter ──► it takes the lead, if that was the purpose
 //! ```
 //!
-//! The records are not persisted, and a split or merge ends them. A learner without one is removed unless it has caught up.
+//! The records are not persisted, and a split or merge ends them. A learner without one is used or removed when it has caught up, and
+//! removed before that if its leader is overloaded.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -12,7 +12,7 @@ use crate::replicas::node_loads;
 use crate::{Action, Decision, Load};
 
 /// The load of small updates, of which these gateways send equal parts.
-fn updates(per_second: f64, gateways: impl IntoIterator<Item = u64>) -> Load {
+pub(super) fn updates(per_second: f64, gateways: impl IntoIterator<Item = u64>) -> Load {
     let (gateways, requests) = (Vec::from_iter(gateways), per_second * 3.0 * HOP as f64);
     Load {
         leader: per_second * 240.0,
@@ -330,7 +330,10 @@ fn a_split_ends_a_move_whose_learner_has_not_caught_up() {
         cluster.report_caught_up(begun.range, |replica| replica.node.0 <= 3);
         cluster.moves.forget_finished(&cluster.directory, Mono(0));
         let next = cluster.plan().into_iter().find(|decision| decision.range == begun.range);
-        assert_eq!(next.map(|decision| decision.why), is_split.then(|| "3 of 3 vote without it".to_owned()));
+        assert_eq!(
+            next.map(|decision| decision.why),
+            is_split.then(|| format!("{} is too busy to copy it", begun.leader))
+        );
     }
 }
 

@@ -20,7 +20,20 @@ fn a_new_leader_of_the_system_range_lets_a_repair_go_on() {
     cluster.report_caught_up(RangeId(1), |replica| replica.node.0 == 3);
     // It counts all nodes as live at first.
     cluster.nodes[1].live = true;
+    cluster.rates.insert(RangeId(1), super::load::updates(1_000.0, [2]));
     assert_eq!(plan(&Situation { may_balance: false, ..cluster.situation() }), []);
+}
+
+#[test]
+fn a_copy_goes_on_without_its_record() {
+    let mut cluster = Cluster::new(3, 12);
+    cluster.settle();
+    cluster.grow(1);
+    let begun = cluster.plan().swap_remove(0);
+    cluster.carry_out(&begun);
+    cluster.report_caught_up(begun.range, |replica| replica.role == ReplicaRole::Voter);
+    cluster.moves = Default::default();
+    assert!(cluster.plan().iter().all(|decision| decision.range != begun.range), "{begun}");
 }
 
 #[test]
