@@ -89,7 +89,8 @@ impl<F: Fn() -> RangeBody> LeaderSearch for RangeSearch<'_, F> {
             let first = self.voters().position(|node| node == self.router.node).unwrap_or(0);
             self.voters().nth((first + failures as usize).checked_rem(self.voters().count())?)
         };
-        Ok(self.route.leader().or_else(next_voter).unwrap_or(self.router.node))
+        let known = if failures == 0 { self.router.leader_of(self.route) } else { self.route.leader() };
+        Ok(known.or_else(next_voter).unwrap_or(self.router.node))
     }
 
     fn request(&mut self) -> Request {
