@@ -1,7 +1,8 @@
 //! Sends a [`SmallQuery`](executor::SmallQuery) that is alone in its transaction to the node that leads its rows, where a
 //! [`proxy`](super::proxy) runs it (protocol.md, rule 54).
 //!
-//! The query has no effect, so it simply runs here if the proxy declines or does not respond.
+//! The query has no effect, so it simply runs here if the proxy declines or does not respond. Forwarding saves work in all, but
+//! adds some at the proxy. So a node that has room keeps its queries from a proxy that has none.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -10,6 +11,7 @@ use bytes::Bytes;
 use env::FastPath;
 use keyspace::Span;
 use keyspace::cluster_version::V10;
+use peers::proto::QueryResult;
 use prost::Message;
 use sqlstate::SqlResult;
 use txn::Forwarded;
@@ -19,8 +21,9 @@ use super::forward::{STATEMENT_BYTES_MAX, expected_plan, has_proxies, statement_
 use super::planning::Invocation;
 use super::{Execution, Planned, Request, StatementContext};
 
-/// The runs of a plan that stay here after a proxy has declined it, perhaps after working on it for its whole time.
-const RUNS_AFTER_DECLINE: u8 = 64;
+/// The runs of a plan that stay here after a proxy was too busy for it, or has declined it, perhaps after working on it for its
+/// whole time.
+const RUNS_AT_GATEWAY: u8 = 64;
 
 pub struct ForwardedQuery {
     planned: Arc<Planned>,
@@ -54,15 +57,17 @@ impl ForwardedQuery {
         // Nothing protects it from garbage collection meanwhile, and a later statement must not read at it.
         cx.session.transaction().prefetched = None;
         let request = cx.server().config.txn.forward_query(&keys[0].start, keys.len() as u32, statement);
-        let rows = match cx.guard(async { SqlResult::Ok(request.await) }).await? {
-            Forwarded::Read(rows) => decode(&rows, planned.plan.fields.len()),
+        let result = match cx.guard(async { SqlResult::Ok(request.await) }).await? {
+            Forwarded::Read(result) => QueryResult::decode(result).ok(),
             refusal => {
                 planned.needs_client.fetch_or(matches!(refusal, Forwarded::Unsupported), Relaxed);
                 None
             }
         };
-        let Some(rows) = rows else {
-            planned.runs_at_gateway.store(RUNS_AFTER_DECLINE, Relaxed);
+        if result.as_ref().is_none_or(|result| result.is_saturated && !cx.env().is_saturated()) {
+            planned.runs_at_gateway.store(RUNS_AT_GATEWAY, Relaxed);
+        }
+        let Some(rows) = result.and_then(|result| decode(&result.values, planned.plan.fields.len())) else {
             return Ok(None);
         };
         cx.fast_paths().count(FastPath::ForwardedStatement);

@@ -14,7 +14,7 @@ use catalog::TableUse;
 use executor::{Insertion, WriteResult};
 use gateway::carried::CarriedValues;
 use keyspace::{Span, Timestamp};
-use peers::proto::{ForwardedStatement, UsedTable};
+use peers::proto::{ForwardedStatement, QueryResult, UsedTable};
 use prost::Message;
 use settings::Modes;
 use sqlstate::{SqlError, SqlResult};
@@ -161,10 +161,11 @@ async fn execute(cx: &StatementContext, write_scope: &[Span], statement: &Forwar
     let (execution, rows) = retry(cx, Unit::Step, &mut Collect { request, bytes_max }).await.ok()?;
     let is_same_catalog = cx.catalog().version() == Some(Timestamp(statement.catalog));
     commit::check_deferred(cx, true).await.ok().filter(|()| is_same_catalog)?;
-    match is_query {
-        true => execution.planned().filter(|planned| !planned.locks).map(|_| Forwarded::Read(rows.into())),
-        false => outcome_of(cx, write_scope, &execution, &rows),
+    if !is_query {
+        return outcome_of(cx, write_scope, &execution, &rows);
     }
+    let result = QueryResult { values: rows, is_saturated: cx.env().is_saturated() };
+    (!execution.planned()?.locks).then(|| Forwarded::Read(result.encode_to_vec().into()))
 }
 
 /// What the gateway is told of a write that has run and has returned the encoded `rows`, if it then commits.
