@@ -30,7 +30,8 @@ env::static_knobs! {
     OBSERVED_BRIEFLY: Duration = Duration::from_millis(2_500), in Duration::ZERO..=HOUR;
     /// How long a range's load must have been measured before any other move, and how long a moved leader then stays.
     OBSERVED_FULLY: Duration = Duration::from_secs(10), in Duration::ZERO..=HOUR;
-    /// How long a load must have lasted before a replica is copied for it, unless the node is saturated.
+    /// How long a load must have lasted before a replica is copied for it, unless the node is saturated. Measured
+    /// processor times take effect over the same time.
     LASTING: Duration = Duration::from_secs(120), in Duration::from_secs(1)..=HOUR;
     /// Once a node is saturated, the share by which the nodes' measured processor times replace their estimated loads.
     MEASURED_WEIGHT: f64 = 1.0, in 0.0..=1.0;

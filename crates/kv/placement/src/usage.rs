@@ -52,7 +52,8 @@ impl Usages {
         self.nodes.get(&node).map_or(0.0, |measured| measured.correction)
     }
 
-    /// Moves the corrections towards the present differences. `loads` include the corrections so far.
+    /// Moves the corrections towards the present differences, slowly, because splits and copies cause differences that do not
+    /// last. `loads` include the corrections so far.
     pub fn compare_with(&mut self, loads: &BTreeMap<NodeId, u64>, now: Mono) {
         self.nodes.retain(|node, measured| loads.contains_key(node) && now.since(measured.at) < AGE_MAX);
         let estimate = |node: &NodeId, measured: &Measured| loads[node] as f64 - measured.correction;
@@ -62,7 +63,7 @@ impl Usages {
         let at_saturation = if is_saturated { Some(processor) } else { self.at_saturation };
         self.at_saturation = at_saturation.filter(|then| 2 * processor > *then);
         let weight = if self.at_saturation.is_some() { knobs::MEASURED_WEIGHT.get() } else { 0.0 };
-        let step = 1.0 - decay(now.since(self.compared_at.replace(now).unwrap_or(now)), knobs::LOAD_DECAY.get());
+        let step = 1.0 - decay(now.since(self.compared_at.replace(now).unwrap_or(now)), knobs::LASTING.get());
         for (node, measured) in &mut self.nodes {
             let share = measured.usage.processor as f64 / processor.max(1) as f64;
             let difference = weight * (share * estimated - estimate(node, measured));
@@ -78,9 +79,9 @@ mod tests {
     #[test]
     fn the_loads_approach_the_measured_shares_once_a_node_is_saturated() {
         let (mut usages, mut now) = (Usages::default(), Mono::default());
-        let mut loads_after_two_minutes = |(processor, is_saturated): (u64, bool)| {
+        let mut loads_in_the_end = |(processor, is_saturated): (u64, bool)| {
             let load = |usages: &Usages, node| (NodeId(node), (100e3 + usages.correction(NodeId(node))) as u64);
-            for _second in 0..120 {
+            for _second in 0..1_200 {
                 now = now + Duration::from_secs(1);
                 usages.note(NodeId(1), Some(NodeUsage { processor: 3 * processor, is_saturated }), now);
                 usages.note(NodeId(2), Some(NodeUsage { processor, is_saturated: false }), now);
@@ -90,6 +91,6 @@ mod tests {
             [1, 2].map(|node| (load(&usages, node).1 + 500) / 1_000)
         };
         let phases = [(300_000, false), (300_000, true), (200_000, false), (100_000, false)];
-        assert_eq!(phases.map(&mut loads_after_two_minutes), [[100, 100], [150, 50], [150, 50], [100, 100]]);
+        assert_eq!(phases.map(&mut loads_in_the_end), [[100, 100], [150, 50], [150, 50], [100, 100]]);
     }
 }
