@@ -127,7 +127,7 @@ pub fn compare_timetz((a, a_zone): (i64, i32), (b, b_zone): (i64, i32)) -> Order
     utc(a, a_zone).cmp(&utc(b, b_zone)).then(a_zone.cmp(&b_zone))
 }
 
-/// Element by element, then by the number of elements, then by shape.
+/// Element by element, then by the number of elements, then by all lengths, then by all lower bounds.
 fn compare_arrays(a: &ArrayValue, b: &ArrayValue, collation: Collation) -> Ordering {
     let element = a.element.with_collation(collation);
     (a.elements.iter().zip(&b.elements))
@@ -136,6 +136,7 @@ fn compare_arrays(a: &ArrayValue, b: &ArrayValue, collation: Collation) -> Order
         .unwrap_or(Ordering::Equal)
         .then_with(|| a.elements.len().cmp(&b.elements.len()))
         .then_with(|| a.dimensions.len().cmp(&b.dimensions.len()))
+        .then_with(|| a.dimensions.iter().map(|(length, _)| length).cmp(b.dimensions.iter().map(|(length, _)| length)))
         .then_with(|| a.dimensions.cmp(&b.dimensions))
 }
 

@@ -1,17 +1,28 @@
 //! The functions and operators of the extension cube, and those that earthdistance builds on it.
 
+use std::cmp::Ordering;
 use std::f64::consts::FRAC_PI_2;
 
 use sqlstate::{SqlError, SqlResult};
 use types::convert::FromDatum;
 use types::modules::cube::{Cube, DIMENSIONS_MAX, check_dimensions};
-use types::{ArrayValue, Datum};
+use types::{ArrayValue, Datum, SqlType, compare, compare_floats};
 
-use crate::native::{Module, Table, comparisons, scalar};
+use crate::native::{Module, Table, scalar};
 
-pub(super) const MODULE: Module = Module { functions: &[FUNCTIONS, comparisons!("cube_")], ..Module::EMPTY };
+pub(super) const MODULE: Module = Module { functions: &[FUNCTIONS, COMPARISONS], ..Module::EMPTY };
 
 const EARTH_DIAMETER_METRES: f64 = 2.0 * 6_378_168.0;
+
+const COMPARISONS: Table = &[
+    scalar!("cube_eq", |a: &Datum, b: &Datum| compare(a, b, SqlType::CUBE).is_eq()),
+    scalar!("cube_ne", |a: &Datum, b: &Datum| compare(a, b, SqlType::CUBE).is_ne()),
+    scalar!("cube_lt", |a: &Datum, b: &Datum| order(a, b).map(Ordering::is_lt)),
+    scalar!("cube_le", |a: &Datum, b: &Datum| order(a, b).map(Ordering::is_le)),
+    scalar!("cube_gt", |a: &Datum, b: &Datum| order(a, b).map(Ordering::is_gt)),
+    scalar!("cube_ge", |a: &Datum, b: &Datum| order(a, b).map(Ordering::is_ge)),
+    scalar!("cube_cmp", |a: &Datum, b: &Datum| order(a, b).map(|order| order as i32)),
+];
 
 const FUNCTIONS: Table = &[
     scalar!("earthdistance_earth", || EARTH_DIAMETER_METRES / 2.0),
@@ -130,4 +141,20 @@ fn enlarged(cube: &Cube, radius: f64, dimensions: i32) -> Cube {
         if low > high { [(low + high) / 2.0; 2] } else { [low, high] }
     };
     Cube::new((0..wanted.max(cube.axes.len())).map(axis).collect())
+}
+
+/// The order of two cubes. PostgreSQL compares their common dimensions first, which is not transitive. Where that contradicts the
+/// order of sorts and keys, the error is 0A000.
+fn order(a: &Datum, b: &Datum) -> SqlResult<Ordering> {
+    let order = compare(a, b, SqlType::CUBE);
+    let (a, b) = (<&Cube>::from_datum(a)?, <&Cube>::from_datum(b)?);
+    let common = |side: usize| {
+        let dimensions = 0..a.axes.len().min(b.axes.len());
+        dimensions.map(move |dimension| compare_floats(a.bounds(dimension)[side], b.bounds(dimension)[side]))
+    };
+    if common(0).chain(common(1)).find(|it| it.is_ne()).is_some_and(|of_common| of_common != order) {
+        return Err(SqlError::not_supported("ordering these cubes with different numbers of dimensions")
+            .with_hint("Give the cubes the same number of dimensions."));
+    }
+    Ok(order)
 }

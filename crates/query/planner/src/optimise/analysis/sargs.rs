@@ -208,7 +208,9 @@ impl<'t> Keys<'t> {
                     SargKind::Match(_) | SargKind::Bound(KeyBound::Range { .. }) => KeyFidelity::Equality,
                     SargKind::Bound(_) => KeyFidelity::Order,
                 };
-                if self.preserves(column, needed) {
+                // The operator must see each cube, because it refuses those that have no consistent order.
+                let orders_cubes = needed == KeyFidelity::Order && self.type_of(column) == Some(SqlType::CUBE);
+                if self.preserves(column, needed) && !orders_cubes {
                     out.push(Sarg { column, kind, condition: first + number, exact });
                 }
             });
