@@ -106,7 +106,10 @@ impl Binder<'_> {
             && matches!(symbol, "<" | "<=" | ">" | ">=" | "~~*" | "!~~*")
             && collations().any(Collation::is_default)
             && !collations().all(Collation::is_default);
-        let has_conflict = collations().any(|collation| collation == Collation::CONFLICT);
+        let has_conflict = collations().any(|collation| collation == Collation::CONFLICT)
+            || matches!(symbol, "=" | "<>" | "<" | "<=" | ">" | ">=")
+                && !operands.iter().any(|operand| is_explicit(operand))
+                && self.implicit_collation(collations()) == Some(Collation::CONFLICT);
         if !overrides_database && !has_conflict && !collations().any(Collation::is_named_linguistic) {
             return Ok(());
         }

@@ -2,7 +2,7 @@
 
 use catalog::{ColumnUse, Referent, StoredQuery, WrittenRow};
 use functions::Expr;
-use types::{Definitions, FunctionId, SqlType, operators};
+use types::{Collation, Definitions, FunctionId, SqlType, operators};
 
 use super::Binder;
 use super::collation::{indeterminate_collation, under_collation};
@@ -228,8 +228,10 @@ impl Binder<'_> {
         // `*=` and its relatives compare bytes.
         let uses_collations = operators::by_function(function).is_some_and(|it| !it.name.starts_with('*'));
         for (index, ((_, a), (_, b))) in a.iter().zip(b.iter()).enumerate() {
+            let common = self.implicit_collation([a.collation, b.collation].into_iter());
+            let agree = self.will_sort_alike(*a, *b) && common != Some(Collation::CONFLICT);
             match (&mut *left, &mut *right) {
-                _ if a.oid == b.oid && (!uses_collations || self.will_sort_alike(*a, *b)) => {}
+                _ if a.oid == b.oid && (!uses_collations || agree) => {}
                 _ if a.oid == b.oid => return Err(indeterminate_collation()),
                 (Expr::Row { fields, .. }, _) if is_untyped(*a) => {
                     fields[index] = under_collation(self.implicit(fields[index].clone(), b.base(), at)?, b.collation);
