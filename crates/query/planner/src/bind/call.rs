@@ -328,7 +328,7 @@ impl Binder<'_> {
             });
         }
         self.impose_explicit_collation(&mut args);
-        self.declare_populated_row(found.function.id(), &mut args);
+        self.declare_populated_row(found.function.id(), &mut args)?;
         if converts_to_json(&found.function) {
             args = self.with_json_casts(args, at)?;
         }
@@ -387,7 +387,7 @@ impl Binder<'_> {
         if let Expr::Routine { routine, .. } = &mut expr {
             Arc::make_mut(routine).omitted = omitted;
         }
-        expr
+        self.with_checked_fields(expr)
     }
 
     /// Calls a known function, such as that of a cast or an aggregate's transition function.

@@ -94,10 +94,11 @@ impl Binder<'_> {
     pub(super) fn apply_operator(&mut self, found: OperatorMatch, mut args: Vec<Expr>, at: ast::At) -> SqlResult<Expr> {
         match self.function_by_id(found.operator.function)? {
             Function::BuiltIn(entry) if !entry.returns_set => {
-                self.declare_populated_row(entry.id, &mut args);
+                self.declare_populated_row(entry.id, &mut args)?;
                 self.apply_ctype(entry.id, &mut args);
                 let function = self.variant(entry, &args)?.id;
-                self.with_text_cast(Expr::Call { function, args, ty: found.result.into() }, at)
+                let call = self.with_checked_fields(Expr::Call { function, args, ty: found.result.into() });
+                self.with_text_cast(call, at)
             }
             function => self.call_function(function, args, at),
         }

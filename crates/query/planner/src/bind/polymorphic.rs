@@ -5,19 +5,20 @@
 //! the value cannot violate the domain in the result, so that calls such as `array_remove(a, '')` work for any domain.
 
 use catalog::{Referent, StoredQuery};
-use functions::Expr;
 use functions::resolve::is_polymorphic;
-use sqlstate::SqlResult;
+use functions::{Expr, ExprDefinitions};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::At;
 use types::casts::CastContext;
 use types::procs::FunctionEntry;
-use types::{CastMethod, Datum, EvalContext, FunctionId, Oid, SqlType};
+use types::{CastMethod, Datum, EvalContext, FunctionId, Oid, RecordColumns, SqlType};
 
 use super::Binder;
 use super::coerce::cast;
 use super::collation::without_collate;
 use super::domain::{holds_elements, instantiated, shared};
 use super::literal::{self, is_read_by_modifier, is_untyped};
+use super::row::field_of;
 
 impl Binder<'_> {
     /// Gives the untyped ones among `args` the domain of the others. `types` are their types in the plan.
@@ -125,10 +126,18 @@ impl Binder<'_> {
     }
 
     /// Shows a function that [populates a row](functions::populates_row) the domain of that row.
-    pub(super) fn declare_populated_row(&self, function: FunctionId, args: &mut [Expr]) {
+    pub(super) fn declare_populated_row(&self, function: FunctionId, args: &mut [Expr]) -> SqlResult<()> {
+        let returns_row = |entry: &FunctionEntry| !entry.returns_set && entry.result == SqlType::ANYELEMENT.oid;
+        if self.constrained_fields(function, args).is_some()
+            && !self.is_stored()
+            && (self.is_definition || !functions::by_id(function).is_some_and(returns_row))
+        {
+            return Err(SqlError::not_supported("populating an anonymous record that has a field of a domain here")
+                .with_hint("Cast the record to a composite type."));
+        }
         let Some(row) = args.first_mut().filter(|row| row.ty().is_composite() && functions::populates_row(function))
         else {
-            return;
+            return Ok(());
         };
         let (declared, ty) = (self.declared_type(row), row.ty());
         if declared.is_domain() && !row.argument_type().is_domain() {
@@ -137,6 +146,37 @@ impl Binder<'_> {
             // Inlining may replace the parameter by a value with a domain.
             *row = cast(row.clone(), CastMethod::Relabel, ty, CastContext::Explicit);
         }
+        Ok(())
+    }
+
+    /// The declared columns of the anonymous record that a call populates, if one of them has constraints. The function itself
+    /// sees only their base types.
+    fn constrained_fields(&self, function: FunctionId, args: &[Expr]) -> Option<RecordColumns> {
+        let row =
+            args.first().filter(|row| row.ty().oid == SqlType::RECORD.oid && functions::populates_row(function))?;
+        let columns = self.declaration(row)?.record_columns()?;
+        let mut domains = columns.iter().filter_map(|(_, ty)| self.definitions().bound_domain(*ty));
+        domains.any(|domain| domain.not_null || !domain.checks.is_empty()).then(|| columns.clone())
+    }
+
+    /// Checks the fields of a call's result against their domains, if the call populates an anonymous record.
+    pub(super) fn with_checked_fields(&mut self, call: Expr) -> Expr {
+        let Expr::Call { function, args, ty } = &call else { return call };
+        let ty = if *ty == SqlType::RECORD { args.first().map_or(*ty, Expr::ty) } else { *ty };
+        let Some((declared, columns)) = self.constrained_fields(*function, args).zip(ty.record_columns()) else {
+            return call;
+        };
+        let slot = self.slots.for_let(0);
+        let row = Expr::Param { index: slot, ty };
+        let field = |(index, (_, base)): (usize, &(_, SqlType))| {
+            let (value, declared) = (field_of(&row, index, *base), declared.get(index).map_or(*base, |it| it.1));
+            match self.definitions().bound_domain(declared).filter(|_| self.erase_domain(declared).oid == base.oid) {
+                Some(domain) => Expr::CheckDomain { arg: Box::new(value), domain, each_element: !declared.is_domain() },
+                None => value,
+            }
+        };
+        let body = Expr::Row { fields: columns.iter().enumerate().map(field).collect(), ty };
+        Expr::Let { slot, value: Box::new(call), body: Box::new(body), each_element: false }
     }
 }
 
