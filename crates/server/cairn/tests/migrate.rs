@@ -140,7 +140,7 @@ fn stored_stems_that_may_differ_stop_a_migration() {
     operator.prints(&format!("{migrate} {accepted}"), "cut over");
     let missed = "SELECT count(*) FILTER (WHERE NOT english @@ plainto_tsquery('english', body)),
         count(*) FILTER (WHERE NOT russian @@ plainto_tsquery('russian', body)) FROM note";
-    assert_eq!(psql(&operator.node.url, missed), "0|1\n");
+    assert_eq!(psql(&operator.node.url, missed), "0|0\n");
 }
 
 #[test]

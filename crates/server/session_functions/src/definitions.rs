@@ -26,6 +26,10 @@ impl Definitions for Functions {
         self.scoped().text_search(oid)
     }
 
+    fn order_version(&self) -> types::OrderVersion {
+        self.scoped().order_version()
+    }
+
     fn type_name(&self, oid: Oid) -> Option<String> {
         self.scoped().type_name(self.local(oid)?)
     }

@@ -133,6 +133,23 @@ async fn a_database_and_its_copies_keep_their_collation_version() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_database_keeps_its_tokens_and_stems() {
+    const SEARCH: &str = "SELECT to_tsvector('russian', body), to_tsquery('russian', 'ёлки') FROM page
+        WHERE to_tsvector('russian', body) @@ to_tsquery('russian', 'ёлки')";
+    let mut cluster = Cluster::start(1, &ExternalDir::in_memory()).await;
+    cluster.run("CREATE DATABASE old COLLATION_VERSION '49.0.2.4'").await;
+    for (name, expected) in [("old", "'x':2 'ёлки':1|'ёлки'"), ("cairn", "'елк':1|'елк'")] {
+        cluster.connect("root", name).await;
+        cluster.run("CREATE TABLE page (body text); INSERT INTO page VALUES ('ёлки <style>x</style>')").await;
+        cluster.run("CREATE INDEX ON page USING gin (to_tsvector('russian', body))").await;
+        assert_eq!(cluster.run(SEARCH).await, expected, "{name}");
+    }
+    cluster.run("BACKUP TO 'file:a'").await;
+    let error = cluster.fails("RESTORE TABLE old.public.page AS cairn.public.other FROM 'file:a'").await;
+    assert!(error.starts_with("0A000"), "{error}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn only_ascii_has_a_case_under_the_ctype_c() {
     const CASE: &str = r"SELECT upper(w), capitals, w ILIKE 'ÉA', w ILIKE ANY ('{ÉA}'), regexp_replace(w, '\w', '_'),
         collation for (lower(w)), (SELECT count(*) FROM word WHERE w ~* 'É') FROM word";

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use sqlstate::{SqlError, SqlResult};
-use types::{BuiltIn, Datum, Definitions, Environment, EvalContext};
+use types::{BuiltIn, Datum, Definitions, Environment, EvalContext, OrderVersion};
 
 use crate::Expr;
 
@@ -12,10 +12,19 @@ const CHECKS_MAX: usize = 64;
 
 impl Expr {
     /// The value of an immutable expression of constants. `None` if it must be left to execution: it fails, takes long,
-    /// or depends on a setting although PostgreSQL declares it immutable, as `quote_ident` does.
+    /// or depends on a setting although PostgreSQL declares it immutable, as `quote_ident` does. Text search is folded
+    /// where all databases give the same result.
     pub fn fold(&self) -> Option<Datum> {
-        let folding = Folding::default();
-        let value = self.eval(&[], &EvalContext { environment: &folding, ..EvalContext::detached() }).ok();
+        let first = Folding { version: OrderVersion::V1, ..Folding::default() };
+        let value = self.fold_in(&first)?;
+        if !first.needs_version.load(Ordering::Relaxed) {
+            return Some(value);
+        }
+        self.fold_in(&Folding { version: OrderVersion::V2, ..Folding::default() }).filter(|it| it.is_identical(&value))
+    }
+
+    fn fold_in(&self, folding: &Folding) -> Option<Datum> {
+        let value = self.eval(&[], &EvalContext { environment: folding, ..EvalContext::detached() }).ok();
         value.filter(|_| !folding.needs_session.load(Ordering::Relaxed))
     }
 }
@@ -24,6 +33,8 @@ impl Expr {
 struct Folding {
     checks: AtomicUsize,
     needs_session: AtomicBool,
+    version: OrderVersion,
+    needs_version: AtomicBool,
 }
 
 impl Environment for Folding {
@@ -35,6 +46,11 @@ impl Environment for Folding {
     fn definitions(&self) -> &dyn Definitions {
         self.needs_session.store(true, Ordering::Relaxed);
         &BuiltIn
+    }
+
+    fn text_search_version(&self) -> OrderVersion {
+        self.needs_version.store(true, Ordering::Relaxed);
+        self.version
     }
 
     fn setting(&self, _: &str) -> Option<String> {

@@ -91,6 +91,11 @@ pub trait Environment: Send + Sync {
         &BuiltIn
     }
 
+    /// The version of the text search parser and the stemmers.
+    fn text_search_version(&self) -> crate::OrderVersion {
+        self.definitions().order_version()
+    }
+
     /// The settings and the environment with which the statement began, if it has changed them since.
     fn at_statement_start(&self) -> Option<(&Settings, &dyn Environment)> {
         None

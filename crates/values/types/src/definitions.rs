@@ -5,7 +5,9 @@
 
 use std::sync::Arc;
 
-use crate::{Attribute, DomainConstraints, Oid, RANGE_TYPES, RecordColumns, SqlType, TypeShape, UserType};
+use crate::{
+    Attribute, DomainConstraints, Oid, OrderVersion, RANGE_TYPES, RecordColumns, SqlType, TypeShape, UserType,
+};
 
 pub trait Definitions: Send + Sync {
     /// A user-defined type that is not an array. Output calls this for each enum or composite value, so it must be cheap.
@@ -18,6 +20,11 @@ pub trait Definitions: Send + Sync {
     /// A user-defined text search configuration or dictionary.
     fn text_search(&self, _oid: Oid) -> Option<Arc<crate::text_search::Definition>> {
         None
+    }
+
+    /// The version of the database. Without a database it is the newest.
+    fn order_version(&self) -> OrderVersion {
+        OrderVersion::V2
     }
 
     /// PostgreSQL's `format_type`: [`crate::format_type`] for all types.

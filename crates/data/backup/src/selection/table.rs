@@ -29,6 +29,9 @@ pub(super) fn select(mut oids: Renumbering<'_>, scope: &TableScope) -> SqlResult
     if defaults[0] != defaults[1] || oids.source.order_version(root.database) != version {
         tables.iter().try_for_each(|table| check_independent_of_collation(table, defaults, version))?;
     }
+    if oids.source.order_version(root.database) != version {
+        tables.iter().try_for_each(check_without_text_search)?;
+    }
     let objects = statistics_objects(&oids, &tables, scope, schema.oid);
     let own: BTreeSet<Oid> = tables.iter().map(|table| table.oid).chain(objects.iter().map(Descriptor::oid)).collect();
     let mut links = omissions::links_to(oids.source, &tables[0], &own, oids.target, schema);
@@ -76,6 +79,17 @@ fn check_independent_of_collation(
 ) -> SqlResult<()> {
     let has_default = |ty: SqlType| (ty.follows(from) || ty.follows(to)) && ty.collation.is_default() || ty.has_parts();
     let is_affected = |ty: SqlType| from != to && has_default(ty) || ty.collation.in_version(version) != ty.collation;
+    check_types(table, is_affected, "another collation")
+}
+
+/// Stored lexemes come from the parser and the stemmers of their database, and the queries of another version could miss them.
+fn check_without_text_search(table: &TableDescriptor) -> SqlResult<()> {
+    const TYPES: [SqlType; 4] = [SqlType::TSVECTOR, SqlType::TSQUERY, SqlType::REGCONFIG, SqlType::REGDICTIONARY];
+    check_types(table, |ty| TYPES.contains(&ty.element().unwrap_or(ty).base()), "another version of text search")
+}
+
+/// Fails if a column or a stored expression has a type that the `difference` between two databases affects.
+fn check_types(table: &TableDescriptor, is_affected: impl Fn(SqlType) -> bool, difference: &str) -> SqlResult<()> {
     let stored = (table.indexes.iter().flat_map(|index| index.expressions.iter().chain(&index.predicate)))
         .chain(table.partition_scheme().into_iter().flat_map(|scheme| &scheme.expressions))
         .chain(table.checks.iter().map(|check| &check.condition))
@@ -84,7 +98,7 @@ fn check_independent_of_collation(
     if table.visible_columns().any(|column| is_affected(column.ty))
         || trees.any(|tree| tree.any(&mut |node| is_affected(node.ty())))
     {
-        let feature = format!("restoring table \"{}\" into a database with another collation", table.name);
+        let feature = format!("restoring table \"{}\" into a database with {difference}", table.name);
         return Err(SqlError::not_supported(feature)
             .with_hint("Restore it into a database with the locale and the COLLATION_VERSION of the original, and copy it with pg_dump."));
     }

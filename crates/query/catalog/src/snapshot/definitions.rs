@@ -275,6 +275,10 @@ fn composite(oid: Oid, table: &TableDescriptor) -> Arc<UserType> {
 }
 
 impl Definitions for CatalogDefinitions<'_> {
+    fn order_version(&self) -> types::OrderVersion {
+        self.catalog.order_version(self.path.database)
+    }
+
     fn user_type(&self, oid: Oid) -> Option<Arc<UserType>> {
         let id = UserTypeId::of(oid).filter(|id| !id.is_array)?;
         let Some(object) = ObjectId::of_type(oid) else {

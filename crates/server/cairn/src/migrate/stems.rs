@@ -18,7 +18,8 @@ const DOCUMENT_CHARS_MAX: u32 = 100_000;
 const ALWAYS_EQUAL: &str = "simple arabic armenian basque catalan danish dutch greek hindi hungarian indonesian irish italian \
     lithuanian nepali norwegian portuguese serbian spanish tamil turkish yiddish";
 
-/// The languages whose stems PostgreSQL 18 has changed. Those of Finnish, French and Russian differ in all versions.
+/// The languages whose stems PostgreSQL 18 has changed. Those of Finnish, French and Russian differ in all versions if an
+/// earlier release has created the target database.
 const EQUAL_BEFORE_18: &str = "english german romanian swedish";
 
 /// A difference for each column whose stems may not be Cairn's. Cairn computes generated columns and materialized views itself.

@@ -18,14 +18,14 @@ pub(super) const FIRST_OID: u32 = 400_000_000;
 pub(super) const FIRST_DATABASE_ID: u32 = FIRST_V1_DATABASE_ID - CODES;
 pub(super) const FIRST_V1_DATABASE_ID: u32 = FIRST_OID - CODES;
 
-/// How a database interprets its locales. It never changes, because stored keys have the order.
+/// How a database interprets its locales and splits text into lexemes. It never changes, because keys and lexemes are stored.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum OrderVersion {
     /// A locale of the operating system has ICU's order, and the strings in `jsonb` have that of their code points. Case
-    /// follows Unicode even if `LC_CTYPE` is "C".
+    /// follows Unicode even if `LC_CTYPE` is "C". Some tokens and stems of text search are not PostgreSQL's.
     #[default]
     V1,
-    /// All three are as in PostgreSQL.
+    /// All these are as in PostgreSQL.
     V2,
 }
 

@@ -8,7 +8,7 @@ use types::modules::text_search::lexeme;
 use types::modules::text_search::query::{Node, Operator, Term};
 use types::modules::text_search::vector::{Entry, Position, TsVector};
 use types::text_search::{self, Definition};
-use types::{Datum, EvalContext, Oid, SqlType};
+use types::{Datum, EvalContext, Oid, OrderVersion, SqlType};
 
 use super::dictionary::{self, Dictionary, Outcome};
 use super::parser::{Token, tokenize};
@@ -17,6 +17,7 @@ pub(super) struct Config {
     definition: Arc<Definition>,
     /// Each dictionary that the mappings name.
     dictionaries: Vec<(Oid, Dictionary)>,
+    version: OrderVersion,
 }
 
 /// The value of `default_text_search_config`.
@@ -47,7 +48,11 @@ impl Config {
                 dictionaries.push((oid, Dictionary::by_oid(oid, ctx)?));
             }
         }
-        Ok(Config { definition, dictionaries })
+        Ok(Config { definition, dictionaries, version: ctx.environment.text_search_version() })
+    }
+
+    pub fn tokens<'t>(&self, text: &'t str) -> Vec<Token<'t>> {
+        tokenize(text, self.version)
     }
 
     /// The dictionaries that receive the token, in their order.
@@ -76,7 +81,7 @@ impl Config {
 
     /// The lexeme at each position of the text.
     fn lexemes(&self, text: &str) -> impl Iterator<Item = Option<String>> {
-        tokenize(text).into_iter().filter_map(|token| self.lexeme(token))
+        self.tokens(text).into_iter().filter_map(|token| self.lexeme(token))
     }
 
     /// One unused position separates the texts, so that no phrase spans two of them.

@@ -5,7 +5,7 @@ use std::sync::{Arc, LazyLock};
 use sqlstate::{SqlError, SqlResult};
 use types::table::{Rows, StaticMap};
 use types::text_search::{self, Definition, Template};
-use types::{Datum, EvalContext, Oid, SqlType, letter_case};
+use types::{Datum, EvalContext, Oid, OrderVersion, SqlType, letter_case};
 
 use super::stemmer::Stemmer;
 use crate::unaccent::unaccent;
@@ -51,7 +51,7 @@ pub(super) fn missing(kind: &str, oid: Oid) -> SqlError {
 
 impl Dictionary {
     /// Fails if the options do not suit the template.
-    pub fn new(template: Template, options: &[(String, String)]) -> SqlResult<Dictionary> {
+    pub fn new(template: Template, options: &[(String, String)], version: OrderVersion) -> SqlResult<Dictionary> {
         let invalid = |message: String| Err(SqlError::invalid_parameter(message));
         let mut dictionary = Dictionary { template, stemmer: None, stop_words: &[], accepts: true };
         for (position, (name, value)) in options.iter().enumerate() {
@@ -61,7 +61,7 @@ impl Dictionary {
             match (template, name.as_str()) {
                 (Template::Simple | Template::Snowball, "stopwords") => dictionary.stop_words = stop_words(value)?,
                 (Template::Simple, "accept") => dictionary.accepts = accepts(value)?,
-                (Template::Snowball, "language") => dictionary.stemmer = Some(stemmer(value)?),
+                (Template::Snowball, "language") => dictionary.stemmer = Some(stemmer(value, version)?),
                 (Template::Unaccent, "rules") if value == "unaccent" => {}
                 (Template::Unaccent, "rules") => {
                     return Err(SqlError::not_supported(format!("the rules file \"{value}\"")));
@@ -78,7 +78,9 @@ impl Dictionary {
 
     pub(super) fn by_oid(oid: Oid, ctx: &EvalContext<'_>) -> SqlResult<Dictionary> {
         match definition(oid, ctx).as_deref() {
-            Some(Definition::Dictionary { template, options }) => Dictionary::new(*template, options),
+            Some(Definition::Dictionary { template, options }) => {
+                Dictionary::new(*template, options, ctx.environment.text_search_version())
+            }
             _ => Err(missing("dictionary", oid)),
         }
     }
@@ -121,8 +123,8 @@ fn stop_words(list: &str) -> SqlResult<&'static [&'static str]> {
     }
 }
 
-fn stemmer(language: &str) -> SqlResult<Stemmer> {
-    Stemmer::of(&language.to_ascii_lowercase()).ok_or_else(|| {
+fn stemmer(language: &str, version: OrderVersion) -> SqlResult<Stemmer> {
+    Stemmer::of(&language.to_ascii_lowercase(), version).ok_or_else(|| {
         let message = format!("no Snowball stemmer available for language \"{language}\" and encoding \"UTF8\"");
         SqlError::new(sqlstate::UNDEFINED_OBJECT, message)
     })

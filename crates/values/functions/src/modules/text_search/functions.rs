@@ -131,10 +131,11 @@ fn unaccent(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
     Ok(Datum::text(changed.as_deref().unwrap_or(text)))
 }
 
-fn tokens(_: &Call<'_>, args: &[&Datum]) -> SqlResult<Rows> {
+fn tokens(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Rows> {
     check_parser(args[0])?;
     let row = |token: parser::Token<'_>| vec![Datum::Int4(token.kind as i32), Datum::text(token.text)];
-    Ok(rows(parser::tokenize(FromDatum::from_datum(args[1])?).into_iter().map(row).collect()))
+    let tokens = parser::tokenize(FromDatum::from_datum(args[1])?, call.ctx.environment.text_search_version());
+    Ok(rows(tokens.into_iter().map(row).collect()))
 }
 
 fn token_types(_: &Call<'_>, args: &[&Datum]) -> SqlResult<Rows> {
@@ -157,7 +158,7 @@ fn debug(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Rows> {
         let texts = [alias, description, token.text].map(Datum::text);
         texts.into_iter().chain([dictionaries, dictionary.unwrap_or_default(), lexemes.unwrap_or_default()]).collect()
     };
-    Ok(rows(parser::tokenize(FromDatum::from_datum(args[0])?).into_iter().map(row).collect()))
+    Ok(rows(config.tokens(FromDatum::from_datum(args[0])?).into_iter().map(row).collect()))
 }
 
 /// Accepts the name or the OID of the only parser.

@@ -10,7 +10,7 @@ use types::modules::text_search::query::TsQuery;
 use types::{Datum, EvalContext, SqlType};
 
 use super::config::Config;
-use super::parser::{Kind, Token, tokenize};
+use super::parser::{Kind, Token};
 
 pub(super) struct Options {
     start: String,
@@ -130,7 +130,7 @@ pub(super) fn headline(
             hit: lexeme.flatten().filter(|lexeme| query.terms().any(|term| term.accepts_lexeme(lexeme))),
         }
     };
-    let document = Document { words: tokenize(text).into_iter().map(word).collect(), query, options };
+    let document = Document { words: config.tokens(text).into_iter().map(word).collect(), query, options };
     let mut excerpts = Vec::new();
     if !options.highlight_all {
         let covers = document.covers(&mut Progress::new(ctx))?;

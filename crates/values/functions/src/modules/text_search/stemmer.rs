@@ -1,36 +1,44 @@
 //! The Snowball stemmer of each language.
 //!
-//! Two crates supply them. `rust_stemmers` has the algorithms of PostgreSQL 15, but not for all its languages.
+//! Three crates supply them. `rust_stemmers` has most algorithms of PostgreSQL 15, but not for all its languages. Its Finnish, French
+//! and Russian are older, and remain for the databases that have stored their stems. The others take those from `pagefind_stem`.
 //! `waken_snowball` has every language in a later version, which stems some words of English and others differently.
 
 use std::borrow::Cow;
 
+use pagefind_stem::Algorithm as Revised;
 use rust_stemmers::Algorithm;
+use types::OrderVersion;
 use waken_snowball::Algorithm as Further;
 
 pub(super) enum Stemmer {
     Common(rust_stemmers::Stemmer),
+    Revised(pagefind_stem::Stemmer),
     Further(Further),
 }
 
 impl Stemmer {
     /// `None` for the configuration `simple`.
-    pub fn of(language: &str) -> Option<Stemmer> {
+    pub fn of(language: &str, version: OrderVersion) -> Option<Stemmer> {
         let common = |algorithm| Stemmer::Common(rust_stemmers::Stemmer::create(algorithm));
+        let revised = |first, second| match version {
+            OrderVersion::V1 => common(first),
+            OrderVersion::V2 => Stemmer::Revised(pagefind_stem::Stemmer::create(second)),
+        };
         Some(match language {
             "arabic" => common(Algorithm::Arabic),
             "danish" => common(Algorithm::Danish),
             "dutch" => common(Algorithm::Dutch),
             "english" => common(Algorithm::English),
-            "finnish" => common(Algorithm::Finnish),
-            "french" => common(Algorithm::French),
+            "finnish" => revised(Algorithm::Finnish, Revised::Finnish),
+            "french" => revised(Algorithm::French, Revised::French),
             "german" => common(Algorithm::German),
             "hungarian" => common(Algorithm::Hungarian),
             "italian" => common(Algorithm::Italian),
             "norwegian" => common(Algorithm::Norwegian),
             "portuguese" => common(Algorithm::Portuguese),
             "romanian" => common(Algorithm::Romanian),
-            "russian" => common(Algorithm::Russian),
+            "russian" => revised(Algorithm::Russian, Revised::Russian),
             "spanish" => common(Algorithm::Spanish),
             "swedish" => common(Algorithm::Swedish),
             "tamil" => common(Algorithm::Tamil),
@@ -55,6 +63,7 @@ impl Stemmer {
     pub fn stem<'a>(&self, word: &'a str) -> Cow<'a, str> {
         let stem = match self {
             Stemmer::Common(stemmer) => stemmer.stem(word),
+            Stemmer::Revised(stemmer) => stemmer.stem(word),
             Stemmer::Further(algorithm) => waken_snowball::stem(*algorithm, word),
         };
         if stem.is_empty() { Cow::Borrowed(word) } else { stem }
