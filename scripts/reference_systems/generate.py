@@ -108,22 +108,23 @@ def definition_of(system: System, to_wgs_84: list[Operation]) -> str:
     return text + (f" +vto_meter={number(system.height_unit)}" if system.height_unit else "")
 
 
-def links() -> dict[int, set[int]]:
-    """For each datum, those to which EPSG publishes a transformation that needs no grid."""
+def links(*, with_grids: bool) -> dict[int, set[int]]:
+    """For each datum, those to which EPSG publishes a transformation."""
     query = """SELECT source.datum_code, target.datum_code FROM coordinate_operation_view operation
         JOIN geodetic_crs source ON (source.auth_name, source.code) = (source_crs_auth_name, source_crs_code)
         JOIN geodetic_crs target ON (target.auth_name, target.code) = (target_crs_auth_name, target_crs_code)
         WHERE operation.auth_name IN ('EPSG', 'PROJ') AND source.auth_name = 'EPSG' AND target.auth_name = 'EPSG'
-          AND table_name <> 'grid_transformation' AND NOT operation.deprecated"""
+          AND (? OR table_name <> 'grid_transformation') AND NOT operation.deprecated"""
     linked = defaultdict(set)
-    for source, target in database.execute(query):
+    for source, target in database.execute(query, [with_grids]):
         linked[int(source)].add(int(target))
         linked[int(target)].add(int(source))
     return linked
 
 
 def datum_pairs(systems: list[System], linked: dict[int, set[int]]) -> Iterable[tuple[System, System]]:
-    """The geographic systems between which PROJ may find another way than that through WGS 84."""
+    """The geographic systems between which PROJ may find another way than that through WGS 84. A way that needs a grid counts,
+    because PROJ may then look for no other."""
     flat = [it for it in systems if it.kind == "geographic 2D" and it.height_unit is None and it.datum != WGS_84_DATUM]
     # PostGIS has only geocentric or three-dimensional systems of some datums.
     lacking = {it.datum for it in systems if it.name.startswith("EPSG")} - {it.datum for it in flat} - {WGS_84_DATUM}
@@ -146,7 +147,7 @@ def main() -> None:
     script = next(PREFIX.glob("share/contrib/postgis-*/spatial_ref_sys.sql")).read_text()
     srids = sorted(map(int, re.findall(r"\((\d+), ?'EPSG'", script)))
     systems = [system_of(f"EPSG:{srid}") for srid in srids] + [system_of(f"ESRI:{srid}") for srid in ESRI_SYSTEMS]
-    shifts, linked, rows = Shifts(), links(), []
+    shifts, linked, rows = Shifts(), links(with_grids=False), []
     for system in systems:
         if not (operations := proj.operations(system.name, WGS_84)):
             print(f"PROJ cannot transform {system.name}")
@@ -157,7 +158,7 @@ def main() -> None:
         area = box(proj.area(proj.system(system.name)))
         rows.append([system.name.split(":")[1], system.datum, area, letters, definition_of(system, operations), listed])
     write("systems.tsv", rows)
-    pairs = [(a, b, proj.operations(a.name, b.name)) for a, b in datum_pairs(systems, linked)]
+    pairs = [(a, b, proj.operations(a.name, b.name)) for a, b in datum_pairs(systems, links(with_grids=True))]
     write("datum_pairs.tsv", ([a.datum, b.datum, shifts.list_of(found, a.name, b.name)] for a, b, found in pairs if found))
     write("shifts.tsv", ([index, *shift] for shift, index in shifts.numbers.items()))
     names = {srid: f"ESRI:{srid}" for srid in ESRI_SYSTEMS}

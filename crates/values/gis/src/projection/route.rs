@@ -12,7 +12,7 @@ use types::modules::postgis::Bounds;
 use super::area::size_on_sphere;
 use super::registry;
 use super::shift::{Position, Shift};
-use super::system::{Datum, System};
+use super::system::{Datum, Height, System};
 
 /// The EPSG code of the datum.
 const WGS_84: i32 = 6326;
@@ -27,6 +27,9 @@ pub struct Route {
     regions: Vec<Region>,
     /// PROJ knows no way between the datums, and would shift nothing.
     is_unpublished: bool,
+    /// One system has heights above a vertical datum, and the other above its ellipsoid. Without a geoid PROJ knows the accuracy of no
+    /// shift, and prefers none at all to one whose area has no name.
+    needs_geoid: bool,
     /// The shifts through WGS 84, if PROJ may take one where `shifts` has none.
     detours: Vec<Shift>,
 }
@@ -41,7 +44,12 @@ impl Route {
     pub fn between(source: &System, target: &System) -> Route {
         let (mut shifts, is_unpublished) = candidates(source, target);
         let is_other = |system: &System| matches!(system.datum, Datum::Registered { code, .. } if code != WGS_84);
-        let has_gaps = is_other(source) && is_other(target) && shifts.iter().any(|shift| shift.is_ballpark);
+        let are_others = is_other(source) && is_other(target);
+        let heights = [source.height, target.height];
+        let needs_geoid = are_others
+            && heights.contains(&Height::Vertical)
+            && heights.iter().any(|height| matches!(height, Height::Ellipsoidal | Height::Geocentric));
+        let has_gaps = are_others && shifts.iter().any(|shift| shift.is_ballpark);
         let detours = if has_gaps { through_wgs_84(source, target) } else { Vec::new() };
         if shifts.is_empty() {
             shifts.push(Shift::ballpark());
@@ -53,7 +61,7 @@ impl Route {
                 regions.extend(source.envelope(part).map(region));
             }
         }
-        Route { shifts, regions, is_unpublished, detours }
+        Route { shifts, regions, is_unpublished, needs_geoid, detours }
     }
 
     /// The most accurate shift whose area has the position, and of those the one with the smallest area. One for the sea never
@@ -81,6 +89,9 @@ impl Route {
             );
         }
         let is_far = |to: Position| ((to.0 - before.0) * before.1.cos()).hypot(to.1 - before.1) > NEGLIGIBLE_RADIANS;
+        if self.needs_geoid && shift.is_unnamed && is_far(after) {
+            return Err(SqlError::not_supported("a change of both the datum and the kind of heights").with_hint(hint));
+        }
         let applies = |shift: &&Shift| shift.area.covers(before.0, before.1);
         let is_in_gap = !self.detours.is_empty() && (shift.is_ballpark || !applies(&shift));
         let mut detours = self.detours.iter().filter(applies);
