@@ -9,6 +9,9 @@
 //! * A `ctid` may be ordered. It is then replaced by the position of its row, which only a table without a key has.
 //! * `age(xmin)` may be compared with 0, which tells whether the current transaction has written the row.
 //!
+//! The low half of a transaction id is PostgreSQL's `xmin`, and cannot be told from a stale hash once it is stored. So a statement
+//! may not compute it from the current id, nor compare that id with any `xid`.
+//!
 //! `cmin` and `cmax` count as `xmin`. The system catalogs are exempt, since clients use their `xmin` only to refresh caches.
 
 mod expressions;
@@ -22,7 +25,7 @@ use sqlstate::SqlResult;
 use types::{AggregateKind, SqlType};
 
 pub(super) use self::expressions::is_xid_age;
-use self::expressions::{Values, position_of};
+use self::expressions::{Values, is_transaction_id, position_of};
 use self::origin::Origin;
 use super::columns::ColumnIds;
 use crate::plan::write::Operation;
@@ -39,7 +42,7 @@ pub(super) fn restrict_uses(plan: &mut Plan, ids: &ColumnIds) -> SqlResult<()> {
         Node::Modify(modify) => modify.location.ctid.is_some(),
         _ => false,
     };
-    if !plan.nodes().any(is_source) {
+    if !plan.nodes().any(is_source) && !plan.any_expr(|expr| expr.any(&mut is_transaction_id)) {
         return Ok(());
     }
     Tracer { ids, values: Values::default(), ctes: BTreeMap::new() }.visit(plan)

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use functions::{Expr, SortKey};
-use sqlstate::SqlResult;
-use types::{Datum, FunctionId, SqlType, operators};
+use sqlstate::{SqlError, SqlResult};
+use types::{Datum, EvalContext, FunctionId, SqlType, Volatility, operators};
 
 use super::origin::Origin;
 use crate::plan::deeper;
@@ -24,6 +24,12 @@ const CTID_POSITION: FunctionId = FunctionId(9929);
 
 /// `age(xid)`, which is 0 for the current transaction and 1 for any other.
 const XID_AGE: FunctionId = FunctionId(1181);
+
+/// `txid_current` and `pg_current_xact_id`, each also `_if_assigned`.
+const TRANSACTION_IDS: [u32; 4] = [2943, 3348, 5059, 5060];
+
+/// `%` and `mod` of `bigint` and of `numeric`, and `&` of `bigint`.
+const REMAINDERS: [u32; 5] = [945, 947, 1728, 1729, 1904];
 
 const INT4_LT: FunctionId = FunctionId(66);
 const INT4_LE: FunctionId = FunctionId(149);
@@ -87,7 +93,7 @@ impl Values {
                 self.test_equality(left, std::slice::from_mut(array))
             }
             Expr::NullIf { left, right, .. } => self.equate(left, std::slice::from_mut(right)),
-            Expr::Call { function, .. } if is_transaction_id(*function) => Ok(Origin::TransactionId),
+            _ if is_transaction_id(expr) => Ok(Origin::TransactionId),
             Expr::Call { function, args, .. } => self.call(function, args),
             // Only this cast hashes a transaction id as `xmin` does.
             Expr::Cast { arg, ty, .. } if ty.base() == SqlType::XID && arg.ty().base() == SqlType::XID8 => {
@@ -135,6 +141,12 @@ impl Values {
             _ => {}
         }
         let operands = Origin::of_parts(self.of_each(args.iter_mut())?);
+        if REMAINDERS.contains(&function.0) && operands.is_other() {
+            if operands.has_transaction_id() && args.iter().any(selects_low_half) {
+                return Err(misused_id("reducing a transaction id to 32 bits"));
+            }
+            return Ok(Origin::TransactionId);
+        }
         if !(is_ordering && operands.has_ctid() && args[0].ty().base() == SqlType::TID) {
             return operands.through(functions::by_id(*function).map(|entry| entry.name));
         }
@@ -157,6 +169,9 @@ impl Values {
     pub fn equate(&mut self, left: &mut Expr, others: &mut [Expr]) -> SqlResult<Origin> {
         let (of_left, of_others) = (self.of(left)?, self.of_each(others.iter_mut())?);
         for (other, origin) in others.iter_mut().zip(&of_others) {
+            if of_left.has_transaction_id() && is_xid(other) || origin.has_transaction_id() && is_xid(left) {
+                return Err(misused_id("a comparison of an xid with a transaction id"));
+            }
             check_comparand(other, origin, &of_left)?;
         }
         check_comparand(left, &of_left, &Origin::of_parts(of_others))?;
@@ -215,8 +230,33 @@ fn keeps_identity(ty: SqlType) -> bool {
         || matches!(scalar, T::TID | T::XID | T::XID8 | T::OID | T::INT4 | T::INT8 | T::NUMERIC | T::JSON | T::JSONB)
 }
 
-fn is_transaction_id(function: FunctionId) -> bool {
-    functions::by_id(function).is_some_and(|entry| entry.source.starts_with("pg_current_xact_id"))
+pub fn is_transaction_id(expr: &Expr) -> bool {
+    matches!(expr, Expr::Call { function, .. } if TRANSACTION_IDS.contains(&function.0))
+}
+
+/// Whether the value is an `xid`, or is cast from one.
+fn is_xid(expr: &Expr) -> bool {
+    expr.ty().base() == SqlType::XID || matches!(expr, Expr::Cast { arg, .. } if is_xid(arg))
+}
+
+/// Whether the expression is the constant 2^32, or the mask below it.
+fn selects_low_half(expr: &Expr) -> bool {
+    let has_inputs = expr.any(&mut |node| !matches!(node, Expr::Const { .. } | Expr::Cast { .. } | Expr::Call { .. }));
+    if has_inputs || expr.volatility() != Volatility::Immutable {
+        return false;
+    }
+    let number = match expr.eval(&[], &EvalContext::detached()) {
+        Ok(Datum::Int8(number)) => Some(number),
+        Ok(Datum::Numeric(number)) => number.to_i64().ok(),
+        _ => None,
+    };
+    matches!(number, Some(0xffff_ffff | 0x1_0000_0000))
+}
+
+fn misused_id(what: &str) -> SqlError {
+    SqlError::not_supported(what)
+        .with_detail("An xid such as xmin is a hash of the transaction id, not its low half.")
+        .with_hint("Use pg_current_xact_id()::xid.")
 }
 
 fn take(expr: &mut Expr) -> Expr {

@@ -28,7 +28,8 @@ pub enum Origin {
     FromCtid,
     /// `xmin`, or a value that is computed from it.
     Xmin,
-    /// A transaction id, or a value that is computed from one. It has all uses but the comparison with `xmin`, which is its hash.
+    /// A transaction id, a value that is computed from one, or a remainder that may be its low half. It cannot be compared with
+    /// `xmin`, which is its hash.
     TransactionId,
     /// A row whose fields are known.
     Row(Vec<Origin>),
