@@ -136,7 +136,7 @@ fn text_that_fits_another_code_page_needs_a_flag() {
 #[test]
 fn a_row_of_units_needs_a_flag() {
     let with = |units| Options { units: Some(units), ..Options::default() };
-    for units in [",kg,EUR", "-,[kg],", "text,kg,EUR", ",-,-"] {
+    for units in [",kg,EUR", "-,[kg],", "text,kg,EUR", ",-,-", ",%,1000 EUR", ",,$1000", ",kg,1000"] {
         let text = format!("name,weight,price\n{units}\nsaw,1.5,20\naxe,2,35\n");
         assert!(
             read(&text).starts_with("line 2: it looks like a row of units (choose with --units"),

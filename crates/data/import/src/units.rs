@@ -5,7 +5,8 @@ use crate::{Cell, Options, Record, date, number};
 /// What people write for a missing value.
 const MISSING: [&str; 10] = ["-", "–", "?", "n/a", "na", "nan", "none", "null", "unknown", "\\N"];
 
-/// True if the record has mostly words in the columns whose values `below` it are numbers or dates.
+/// True if the record has mostly words in the columns whose values `below` it are numbers or dates. One word is enough if it leaves
+/// all other columns empty.
 pub(crate) fn are_units(
     record: &Record,
     below: &[Record],
@@ -14,21 +15,25 @@ pub(crate) fn are_units(
 ) -> bool {
     let is_null = |cell: &Cell| cell.is_blank() || options.nulls.contains(&cell.text);
     let is_missing = |cell: &Cell| is_null(cell) || MISSING.iter().any(|it| cell.text.trim().eq_ignore_ascii_case(it));
+    let values =
+        |column: usize| below.iter().filter_map(move |row| row.cells.get(column)).filter(|cell| !is_missing(cell));
     let has_measures = |column: usize| {
-        let values = below.iter().filter_map(|row| row.cells.get(column)).filter(|cell| !is_missing(cell));
-        let (measures, others): (Vec<&Cell>, Vec<&Cell>) = values.partition(|cell| is_measure(cell));
+        let (measures, others): (Vec<&Cell>, Vec<&Cell>) = values(column).partition(|cell| is_measure(cell));
         measures.len() > 9 * others.len()
     };
     let cells = record.cells.iter().enumerate().filter(|(_, cell)| !is_null(cell));
     let (measured, texts): (Vec<_>, Vec<_>) = cells.partition(|(column, _)| has_measures(*column));
-    // A dash stands for a number without a unit, unless the row has a name and so is a row of data.
     let is_named = texts.iter().any(|(_, cell)| !is_missing(cell));
-    let is_word = |cell: &Cell| match is_missing(cell) {
+    let has_unit = |cell: &Cell| number::split_unit(cell.text.trim()).is_some();
+    // Unless the row has a name, a dash stands for a number without a unit, and `1000 EUR` above plain numbers for their scale.
+    let is_word = |&(column, cell): &(usize, &Cell)| match is_missing(cell) {
         true => !is_named && cell.text.trim() == "-",
-        false => !is_measure(cell) && !is_deliberate(cell),
+        false if is_deliberate(cell) => false,
+        false => !is_measure(cell) || !is_named && has_unit(cell) && !values(column).any(has_unit),
     };
-    measured.iter().filter(|(_, cell)| is_word(cell)).count()
-        > measured.iter().filter(|(_, cell)| is_measure(cell)).count()
+    let (words, others): (Vec<_>, Vec<_>) = measured.into_iter().partition(is_word);
+    let lacks_name = !is_named && (0..record.cells.len()).any(|it| !has_measures(it) && values(it).next().is_some());
+    words.len() > others.iter().filter(|(_, cell)| !lacks_name && is_measure(cell)).count()
 }
 
 fn is_measure(cell: &Cell) -> bool {
