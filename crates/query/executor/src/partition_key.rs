@@ -30,6 +30,7 @@ impl PartitionKey {
     /// Appends a value of a key part. It can come from a row, a query or a stored bound.
     pub fn put(&self, out: &mut Vec<u8>, part: usize, value: &Datum) -> SqlResult<()> {
         let prepared = self.rules[part].as_ref().map(|rule| rule.for_order(value));
+        keys::check_order(value)?;
         keys::put(out, prepared.as_ref().unwrap_or(value), &self.columns[part])
     }
 

@@ -9,9 +9,6 @@
 //! A descending column has the bits of its value inverted; the position of NULLs does not depend on the direction. Equal
 //! values have equal keys even if they differ (`1.0` and `1.00`, `-0` and `0`), so a row also keeps such columns in its
 //! value ([`restores`]).
-//!
-//! The key of an array has each lower bound beside its length. So two arrays with the same elements and three or more dimensions can
-//! have their keys in the wrong order ([`may_misorder`], [`check_bound`]).
 
 use keyspace::encoding::{self, invert};
 
@@ -66,16 +63,13 @@ pub fn is_sortable(ty: SqlType) -> bool {
     ty.capabilities().key.is_some()
 }
 
-/// Whether an index on the type may have some values in the wrong order.
-pub fn may_misorder(ty: SqlType) -> bool {
-    ty.element().is_some() && !matches!(ty.base(), SqlType::OIDVECTOR | SqlType::INT2VECTOR)
-}
-
-/// Fails with 0A000 unless the key of `bound` divides all other keys as the value divides their values.
-pub fn check_bound(bound: &Datum) -> SqlResult<()> {
-    match bound {
-        Datum::Array(array) if array.dimensions.len() > 2 => {
-            Err(SqlError::not_supported("an array of more than two dimensions as the bound of an index scan"))
+/// Fails with 0A000 for an array whose key could be in the wrong order. A key has each lower bound beside its length, but arrays are
+/// compared by all lengths first. The last two lower bounds cannot matter, because the count of elements implies the last length.
+#[inline]
+pub fn check_order(value: &Datum) -> SqlResult<()> {
+    match value {
+        Datum::Array(array) if array.dimensions.iter().rev().skip(2).any(|(_, lower)| *lower != 1) => {
+            Err(SqlError::not_supported("a key on an array of three or more dimensions whose lower bounds are not 1"))
         }
         _ => Ok(()),
     }

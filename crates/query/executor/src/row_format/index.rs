@@ -399,6 +399,7 @@ fn put_part(
     (column, position): &(KeyColumn, usize),
     rules: &[(usize, KeyRule)],
 ) -> SqlResult<()> {
+    keys::check_order(value)?;
     match rule_at(rules, *position) {
         None => keys::put(out, value, column),
         Some(rule) => keys::put(out, &rule.for_order(value), column),

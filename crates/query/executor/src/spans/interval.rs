@@ -108,7 +108,7 @@ impl Interval {
         let (all, mut buffer) = (Key::from(&prefix[..]), prefix);
         let prefix_len = buffer.len();
         let mut key = |value: &Datum| -> SqlResult<Key> {
-            keys::check_bound(value)?;
+            keys::check_order(value)?;
             buffer.truncate(prefix_len);
             keys::put(&mut buffer, value, column)?;
             Ok(Key::from(&buffer[..]))

@@ -121,7 +121,6 @@ fn provided_order(table: TableScan<'_>, access: &Access, order: &[SortKey]) -> O
             };
             let agrees = column == Some(part.column)
                 && keys.preserves(part.column, KeyFidelity::Order)
-                && !types::keys::may_misorder(key.expr.ty())
                 && ((part.nulls_first != key.nulls_first) == is_reversed || is_never_null())
                 && *reverse.get_or_insert(is_reversed) == is_reversed;
             if !agrees {
