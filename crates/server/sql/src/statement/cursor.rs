@@ -28,7 +28,7 @@ pub async fn open(cx: &StatementContext, name: &str, request: Request<'_>, optio
     cx.state().note_volatile_operation();
     let portals = &cx.session.portals;
     portals.check_unused(name)?;
-    let execution = match &request.prepared.statement {
+    let (execution, snapshot) = match &request.prepared.statement {
         Some(syntax::ast::Statement::Query(query)) => {
             let request = Request { prepared: request.prepared.for_cursor(query), ..request };
             let mut snapshot = history::begin_prepared(cx, request.prepared).await?;
@@ -37,9 +37,9 @@ pub async fn open(cx: &StatementContext, name: &str, request: Request<'_>, optio
                 let message = "DECLARE CURSOR must not contain data-modifying statements in WITH";
                 return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
             }
-            runner::open(cx, &snapshot, invocation, Consumer::Portal { first: 0 }).await?
+            (runner::open(cx, &snapshot, invocation, Consumer::Portal { first: 0 }).await?, Some(snapshot.reads))
         }
-        _ => Box::pin(runner::start(cx, request, Consumer::Routine, None)).await?,
+        _ => (Box::pin(runner::start(cx, request, Consumer::Routine, None)).await?, None),
     };
     let Some(fields) = execution.fields().map(<[Field]>::to_vec) else {
         return Err(SqlError::new(
@@ -53,7 +53,7 @@ pub async fn open(cx: &StatementContext, name: &str, request: Request<'_>, optio
     let seen = scrolls.then(|| HeldRows::charged_to(memory.reservation()));
     let changed_keys =
         portals.key_watchers.watch(described.as_ref().map_or(&[][..], |planned| &planned.cursor_keys[..]));
-    let cursor = Cursor { seen, ..Cursor::new(options, cx.started_at, fields, changed_keys) };
+    let cursor = Cursor { seen, snapshot, ..Cursor::new(options, cx.started_at, fields, changed_keys) };
     let depth = cx.session.block(|block| block.depth()).unwrap_or(0);
     portals.create(
         name,

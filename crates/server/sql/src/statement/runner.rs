@@ -103,7 +103,9 @@ pub async fn admit(
             if planned.shows_session {
                 publish_session(cx);
             }
-            cursor::fill_current_of(cx, &mut invocation)?;
+            if !planned.current_of.is_empty() {
+                Box::pin(cursor::fill_current_of(cx, snapshot, &mut invocation)).await?;
+            }
             return Ok(invocation);
         }
     }

@@ -6,6 +6,7 @@ use env::sync::Mutex;
 use executor::HeldRows;
 use planner::plan::Field;
 use sqlstate::SqlError;
+use txn::Snapshot;
 use types::Row;
 
 use super::changed_keys::ChangedKeys;
@@ -31,6 +32,8 @@ pub struct Cursor {
     /// Whether a cursor that cannot scroll has moved past its last row.
     pub(in crate::statement) is_past_end: bool,
     pub(super) changed_keys: Arc<Mutex<ChangedKeys>>,
+    /// The snapshot of a query that has been declared as a cursor.
+    pub(super) snapshot: Option<Snapshot>,
 }
 
 impl Cursor {
@@ -50,6 +53,7 @@ impl Cursor {
             position: 0,
             is_past_end: false,
             changed_keys,
+            snapshot: None,
         }
     }
 
