@@ -10,8 +10,8 @@
 //! ```
 //!
 //! * **When**: a node with outstanding requests and no response between two checks is pinged. If it does not respond,
-//!   other nodes are asked to ping it. Requests are relayed through the first that succeeds, until the node responds
-//!   directly again. Waiting callers fail as if the connection had ended, and retry.
+//!   other nodes are asked to ping it. If one succeeds while the direct link is still silent, requests are relayed through
+//!   it until the node responds directly again. Waiting callers fail as if the connection had ended, and retry.
 //! * **Cost** in a healthy cluster: a few counters for each request to another node, and no message.
 //! * Raft messages are not relayed, because a leader that a majority cannot hear must be replaced.
 
@@ -66,6 +66,11 @@ struct Peer {
     found_a_way: Notify,
 }
 
+enum Path {
+    Direct,
+    Via(NodeId),
+}
+
 /// A peer's state at the last check.
 struct Seen {
     calls: u64,
@@ -93,7 +98,7 @@ impl RelayingTransport {
             let now = self.env.now();
             let mut suspects: Vec<Arc<Peer>> = self.peers.read().values().cloned().collect();
             suspects.retain(|peer| peer.is_suspect(&mut seen, now));
-            let reached = join_all(suspects.iter().map(|peer| self.find_relay(peer))).await;
+            let reached = join_all(suspects.iter().map(|peer| self.find_path(peer))).await;
             for (peer, _) in suspects.iter().zip(reached).filter(|(_, reached)| !reached) {
                 if let Some(seen) = seen.get_mut(&peer.node) {
                     seen.rests_until = self.env.now() + SEARCH_BACKOFF;
@@ -110,35 +115,56 @@ impl RelayingTransport {
         self.peers.read().get(&node).cloned()
     }
 
-    /// Searches for a relay to the peer. Returns false if no node reaches it.
-    async fn find_relay(&self, peer: &Peer) -> bool {
-        let before = peer.via();
-        if let Some(Ok(_)) = self.env.timeout(GREETING_TIMEOUT, self.transport.call(peer.node, greeting())).await {
-            peer.set_via(None);
-            if let Some(via) = before {
-                tracing::info!(node = %peer.node, %via, "the direct link to a node works again");
-            }
-            return true;
-        }
-        if let Some(via) = before
-            && self.is_reached_over(via, peer).await
-        {
-            return true;
-        }
-        let asked = self.relay_candidates(peer.node);
-        let mut answers: FuturesUnordered<_> =
-            asked.iter().map(|via| async { self.is_reached_over(*via, peer).await.then_some(*via) }).collect();
-        while let Some(answer) = answers.next().await {
-            if let Some(via) = answer {
+    /// Chooses between the direct link to the peer and a relay. Returns false if no node reaches it.
+    async fn find_path(&self, peer: &Peer) -> bool {
+        let (before, answers) = (peer.via(), peer.answers.load(Ordering::Relaxed));
+        let mut direct = self.transport.call(peer.node, greeting());
+        let path = match self.env.timeout(GREETING_TIMEOUT, &mut direct).await {
+            Some(Ok(_)) => Some(Path::Direct),
+            Some(Err(_)) => self.find_relay(peer).await.map(Path::Via),
+            // A peer that is only busy responds to this greeting before the later ones.
+            None => tokio::select! {
+                biased;
+                Ok(_) = direct => Some(Path::Direct),
+                via = self.find_relay(peer) => via.map(Path::Via),
+            },
+        };
+        let has_responded = before.is_none() && peer.answers.load(Ordering::Relaxed) > answers;
+        match (if has_responded { Some(Path::Direct) } else { path }, before) {
+            (Some(Path::Via(via)), _) if before != Some(via) => {
                 tracing::warn!(node = %peer.node, %via, "a node does not respond directly: relaying requests through another");
                 probe!("request_relayed");
                 peer.set_via(Some(via));
                 peer.found_a_way.notify_waiters();
-                return true;
+            }
+            (Some(Path::Direct), Some(via)) => {
+                tracing::info!(node = %peer.node, %via, "the direct link to a node works again");
+                peer.set_via(None);
+            }
+            (Some(_), _) => {}
+            (None, _) => {
+                peer.set_via(None);
+                return false;
             }
         }
-        peer.set_via(None);
-        false
+        true
+    }
+
+    /// A node that reaches the peer, preferably the present relay.
+    async fn find_relay(&self, peer: &Peer) -> Option<NodeId> {
+        if let Some(via) = peer.via()
+            && self.is_reached_over(via, peer).await
+        {
+            return Some(via);
+        }
+        let greet = |via| async move { self.is_reached_over(via, peer).await.then_some(via) };
+        let mut responses: FuturesUnordered<_> = self.relay_candidates(peer.node).into_iter().map(greet).collect();
+        while let Some(response) = responses.next().await {
+            if response.is_some() {
+                return response;
+            }
+        }
+        None
     }
 
     /// Candidates for a relay to `silent`, different ones each time. Dead nodes come last, since an old cluster has
