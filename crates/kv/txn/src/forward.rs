@@ -16,6 +16,7 @@
 //! A query needs none of that. It reads at a timestamp that the proxy fetches, and without a response the gateway runs it again.
 
 pub(crate) mod ids;
+pub(crate) mod window;
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -30,14 +31,12 @@ use rpc::range::{CheckKeysReply, CheckKeysRequest, ExportRequest, RangeBody, Ran
 
 use crate::error::unexpected;
 use crate::forward::ids::SpareId;
+use crate::forward::window::WINDOW_MIN;
 use crate::unused_timestamp::UnusedId;
 use crate::{
     CatalogTimestamp, Footprint, ReadProtection, Transaction, TxnClient, TxnError, TxnOptions, TxnResult,
     UnusedTimestamp,
 };
-
-/// From the request to its deadline. It is less than a failover takes, which therefore hides the wait after a lost response.
-const WINDOW: Duration = Duration::from_millis(500);
 
 /// The keys whose writers a search checks at the same time.
 const CHECKS_MAX: usize = 64;
@@ -131,7 +130,7 @@ impl TxnClient {
     /// Chooses the id and the deadline. `unused` was just fetched.
     pub async fn prepare_forwarding(&self, unused: Option<UnusedTimestamp>) -> TxnResult<Forwarding<'_>> {
         let (spare, protection) = self.take_id(unused, |_| true).await?;
-        Ok(Forwarding::new(self, &spare, WINDOW, protection))
+        Ok(Forwarding::new(self, &spare, WINDOW_MIN, protection))
     }
 
     /// `unused`, or else a spare id that is usable, or else a fresh timestamp.
@@ -243,9 +242,9 @@ impl TxnClient {
 }
 
 impl<'c> Forwarding<'c> {
-    /// The deadline is `window` ahead of the oracle's estimated time.
+    /// The deadline is at least `window` ahead of the oracle's estimated time.
     pub(crate) fn new(client: &'c TxnClient, spare: &SpareId, window: Duration, _protection: ReadProtection) -> Self {
-        let began = client.shared.env.now();
+        let (began, window) = (client.shared.env.now(), window.max(client.shared.router.forward_window.get()));
         let ahead_ms = (began.since(spare.requested) + window).as_millis() as u64;
         let deadline = Timestamp::new(spare.id.timestamp().at.unix_ms() + ahead_ms, 0);
         Forwarding { client, id: spare.id.get(), began, deadline, _protection }
@@ -367,7 +366,7 @@ impl<'c> Forwarding<'c> {
             if now > self.deadline {
                 return Ok(now);
             }
-            shared.env.sleep(Duration::from_millis(self.deadline.unix_ms() - now.unix_ms() + 1).min(WINDOW)).await;
+            shared.env.sleep(Duration::from_millis(self.deadline.unix_ms() - now.unix_ms() + 1).min(WINDOW_MIN)).await;
         }
     }
 }

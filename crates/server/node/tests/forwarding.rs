@@ -5,7 +5,7 @@ use std::time::Duration;
 use env::Knobs;
 use node::Cluster;
 use rpc::Fate;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use tokio_postgres::Client;
 
 use crate::sql_client::{connect, name, requests, run, start_cluster};
@@ -146,6 +146,35 @@ async fn a_lost_or_late_message_neither_repeats_nor_loses_a_write() {
         cluster.stop(0).await;
     };
     assert_eq!([tokio::join!(run(&client, &increment), stop).0, run(&client, COUNTER).await], ["6", "6"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_the_first_write_misses_its_deadline_in_the_queue_of_a_proxy() {
+    let (cluster, client) = start().await;
+    let before = forwarded(&client).await;
+    set_fate(&cluster, false, Fate::Delay(Duration::from_millis(800)));
+    for _ in 0..5 {
+        assert_eq!(run(&client, INCREMENT).await, "1 rows");
+    }
+    assert_eq!((&*run(&client, COUNTER).await, forwarded(&client).await - before), ("6", 4));
+}
+
+#[tokio::test(start_paused = true)]
+async fn requests_for_a_busy_node_are_not_relayed() {
+    let (cluster, client) = start().await;
+    for millis in (600..=1_400).step_by(100) {
+        let (leader, ready) = (cluster.address(0).to_owned(), Instant::now() + Duration::from_millis(millis));
+        cluster.network().set_message_filter(move |passage| {
+            let is_queued = passage.to == leader && passage.request.is_some() && !passage.is_answer;
+            if is_queued && Instant::now() < ready { Fate::Delay(ready - Instant::now()) } else { Fate::Deliver }
+        });
+        for _ in 0..3 {
+            client.batch_execute(BLOCK).await.unwrap();
+            sleep(Duration::from_millis(10)).await;
+        }
+        sleep(Duration::from_secs(2)).await;
+    }
+    assert_eq!(cluster.node(GATEWAY).env().metrics().counted("requests_passed_on"), 0);
 }
 
 #[tokio::test(start_paused = true)]

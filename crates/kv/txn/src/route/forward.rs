@@ -62,9 +62,12 @@ impl Router {
     pub async fn forward(&self, route: &Route, to: NodeId, request: ForwardRequest) -> ForwardResponse {
         let call = self.network.call(to, Request::Cluster(ClusterRequest::Forward(request)));
         let other_leader = || self.directory.leader_here(route.descriptor.id).filter(|leader| *leader != to);
-        let timeout = self.env.knobs().rpc_timeout;
+        let (began, timeout) = (self.env.now(), self.env.knobs().rpc_timeout.max(self.forward_window.get()));
         let response = match await_response(&self.env, &*self.network, to, call, timeout, other_leader).await {
-            Ok(Ok(Response::Cluster(Ok(ClusterReply::Forwarded(response))))) => response,
+            Ok(Ok(Response::Cluster(Ok(ClusterReply::Forwarded(response))))) => {
+                self.forward_window.note_response(self.env.now().since(began));
+                response
+            }
             _ => ForwardResponse::default(),
         };
         if response.leader != to.0 {

@@ -42,6 +42,7 @@ use smallvec::SmallVec;
 
 pub(crate) use self::local::{FencedSpan, LocalLeader};
 use crate::TxnResult;
+use crate::forward::window::ForwardWindow;
 use crate::metrics::Metrics;
 use crate::readers::Readers;
 use crate::route::hull::hull;
@@ -176,6 +177,7 @@ pub(crate) struct Router {
     metrics: Arc<Metrics>,
     /// True once a range was seen to have a replica on another node.
     has_peers: AtomicBool,
+    pub forward_window: ForwardWindow,
     links: LinkCache,
     overwritten: OverwrittenSpans,
     pub readers: Readers,
@@ -201,6 +203,7 @@ impl Router {
             routes,
             metrics,
             has_peers,
+            forward_window: ForwardWindow::default(),
             links,
             overwritten,
             readers,
