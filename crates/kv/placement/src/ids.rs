@@ -55,8 +55,8 @@ impl Ids {
     fn block(kind: IdKind) -> u64 {
         match kind {
             IdKind::Node => 0,
-            IdKind::Range | IdKind::Replica => 16,
-            IdKind::Storage | IdKind::Oid => 64,
+            IdKind::Range => 16,
+            IdKind::Replica | IdKind::Storage | IdKind::Oid => 64,
         }
     }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use env::BoxFuture;
+use futures::future::try_join;
 use keyspace::{Key, RangeId, ReplicaId, SpanSet};
 use rpc::KvError;
 use rpc::cluster::IdKind;
@@ -73,9 +74,9 @@ impl TxnClient {
         split: impl Fn(RangeId, Vec<ReplicaId>) -> AdminRequest,
     ) -> TxnResult<bool> {
         let (oracle, router) = (&self.shared.oracle, &self.shared.router);
-        let right = RangeId(oracle.allocate_ids(IdKind::Range, 1).await?);
         let replicas = route.descriptor.replicas.len() as u32;
-        let first = oracle.allocate_ids(IdKind::Replica, replicas).await?;
+        let ids = try_join(oracle.allocate_ids(IdKind::Range, 1), oracle.allocate_ids(IdKind::Replica, replicas));
+        let (right, first) = ids.await.map(|(right, first)| (RangeId(right), first))?;
         let request = || RangeBody::Admin(split(right, (first..first + u64::from(replicas)).map(ReplicaId).collect()));
         let Sent::Reply(reply) = router.send(route, backoff, request).await? else { return Ok(false) };
         router.learn_reply(&reply);
