@@ -35,6 +35,8 @@ env::static_knobs! {
     LASTING: Duration = Duration::from_secs(120), in Duration::from_secs(1)..=HOUR;
     /// Once a node is saturated, the share by which the nodes' measured processor times replace their estimated loads.
     MEASURED_WEIGHT: f64 = 1.0, in 0.0..=1.0;
+    /// Once a node is saturated, the floor falls to this share, because the estimates may be far too low for its machine or its SQL.
+    SATURATED_FLOOR_SHARE: f64 = 0.25, in 0.01..=1.0;
     /// The age at which the weight of a report in a range's load has decayed to 1/e.
     LOAD_DECAY: Duration = Duration::from_secs(10), in Duration::from_secs(1)..=HOUR;
     /// Two nodes count as balanced if their counts or sizes differ by less than this share of the mean.

@@ -47,6 +47,11 @@ impl Usages {
         self.nodes.get(&node).map(|measured| measured.usage.is_saturated)
     }
 
+    /// True from the saturation of a node until half of the load is gone.
+    pub fn is_busy(&self) -> bool {
+        self.at_saturation.is_some()
+    }
+
     /// What to add to the node's estimated load. The corrections of all nodes cancel out.
     pub fn correction(&self, node: NodeId) -> f64 {
         self.nodes.get(&node).map_or(0.0, |measured| measured.correction)
@@ -62,7 +67,7 @@ impl Usages {
         let is_saturated = self.nodes.values().any(|measured| measured.usage.is_saturated);
         let at_saturation = if is_saturated { Some(processor) } else { self.at_saturation };
         self.at_saturation = at_saturation.filter(|then| 2 * processor > *then);
-        let weight = if self.at_saturation.is_some() { knobs::MEASURED_WEIGHT.get() } else { 0.0 };
+        let weight = if self.is_busy() { knobs::MEASURED_WEIGHT.get() } else { 0.0 };
         let step = 1.0 - decay(now.since(self.compared_at.replace(now).unwrap_or(now)), knobs::LASTING.get());
         for (node, measured) in &mut self.nodes {
             let share = measured.usage.processor as f64 / processor.max(1) as f64;

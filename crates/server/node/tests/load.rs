@@ -1,19 +1,30 @@
 //! Load as estimated processor time: what it counts, and that it spreads.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use keyspace::{RangeId, SYSTEM_RANGE};
+
 use node::Cluster;
 use rpc::cluster::{ClusterReply, ClusterRequest};
 use rpc::load::ClusterLoads;
+use rpc::range::RangeDescriptor;
 
 use crate::cluster::{ask, key, options, read, start_in_virtual_time, write};
+use crate::host::TestHost;
 
 const ROWS: usize = 200;
 
 async fn loads(cluster: &Cluster) -> ClusterLoads {
     cluster.node(0).placement().leader().loads(Duration::from_secs(10)).await.unwrap()
+}
+
+async fn data_ranges(cluster: &Cluster) -> Vec<RangeDescriptor> {
+    let Ok(ClusterReply::ClusterState(state)) = ask(cluster, ClusterRequest::ClusterState).await else {
+        panic!("the cluster's state is unavailable")
+    };
+    state.ranges.into_iter().map(|range| range.descriptor).filter(|range| range.id != SYSTEM_RANGE).collect()
 }
 
 /// Writes scattered rows through all nodes in turn, at most 100 times a second.
@@ -47,6 +58,20 @@ async fn a_busy_range_is_spread_over_five_nodes() {
         assert!(round < 20, "the leaders are {leaders:?}, and the loads {nodes:?}");
     }
     cluster.shut_down().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_load_below_the_floor_is_split_only_if_it_saturates_a_node() {
+    for (host, is_split) in [(TestHost::new(1), false), (TestHost::saturated(1), true)] {
+        let mut options = options(5);
+        // The floor is 40 ms a second.
+        options.knobs.range_load_max.set(200_000);
+        options.knobs.range_load_seconds = 3;
+        let cluster = Cluster::start_on(Arc::new(host), options).await.unwrap();
+        write_rows(&cluster, 5, 1_500).await;
+        assert_eq!(data_ranges(&cluster).await.len() > 1, is_split, "{:?}", loads(&cluster).await.nodes);
+        cluster.shut_down().await;
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -35,6 +35,8 @@ pub struct TestHost {
     random: Mutex<SmallRng>,
     tasks: Mutex<Vec<AbortHandle>>,
     crashed: AtomicBool,
+    /// True if the workers count as always busy.
+    is_saturated: bool,
     blocking_time: Mutex<Duration>,
     /// The `buggify!` points that always take their rare branch.
     choices: Mutex<Vec<&'static str>>,
@@ -49,6 +51,7 @@ impl TestHost {
             random: Mutex::new(SmallRng::seed_from_u64(seed)),
             tasks: Mutex::default(),
             crashed: AtomicBool::new(false),
+            is_saturated: false,
             blocking_time: Mutex::new(Duration::from_millis(2)),
             choices: Mutex::default(),
         }
@@ -57,6 +60,10 @@ impl TestHost {
     /// A host on which blocking work takes no time.
     pub fn with_instant_disk(seed: u64) -> TestHost {
         TestHost { blocking_time: Mutex::default(), ..TestHost::new(seed) }
+    }
+
+    pub fn saturated(seed: u64) -> TestHost {
+        TestHost { is_saturated: true, ..TestHost::new(seed) }
     }
 
     pub fn set_blocking_time(&self, time: Duration) {
@@ -82,6 +89,14 @@ impl Host for TestHost {
 
     fn wall_ms(&self) -> u64 {
         (self.start_ms + self.mono().0 / 1_000_000).saturating_add_signed(self.step_ms.load(Ordering::SeqCst))
+    }
+
+    fn busy_time(&self) -> Duration {
+        self.processor_time().unwrap_or_default()
+    }
+
+    fn processor_time(&self) -> Option<Duration> {
+        self.is_saturated.then(|| self.start.elapsed())
     }
 
     fn random_u64(&self) -> u64 {

@@ -24,6 +24,7 @@ use super::Shared;
 use crate::backoff::TransferBackoff;
 use crate::directory::{Entry, RANGES};
 use crate::ids::Allocated;
+use crate::knobs;
 use crate::loads::Loads;
 use crate::protections::Protections;
 use crate::registry::{DEATHS, LOCALITIES, LOST_NODES, LastTimestamps, NODE_MODES, NODES, NodeUpdate};
@@ -105,6 +106,8 @@ impl State {
         let aligning = self.alignments.moves(&self.directory, &self.registry.localities());
         let manual_moves = aligning.into_iter().chain(of_operators).collect();
         let pinned: BTreeSet<RangeId> = self.pinned.keys().copied().chain(self.alignments.ranges()).collect();
+        let floor_share = if self.usages.is_busy() { knobs::SATURATED_FLOOR_SHARE.get() } else { 1.0 };
+        let load_floor = (floor_share * (shared.env.knobs().range_load_max.get() / LOAD_FLOOR_DIVISOR) as f64) as u64;
         planner(&Situation {
             nodes: &self.registry.list(shared.env.now()),
             modes: &self.registry.effective_modes(shared.env.now()),
@@ -125,10 +128,7 @@ impl State {
             // A new leader learns of some ranges later than of others.
             may_balance: self.registry.have_all_reported(shared.env.now())
                 && !self.directory.awaits_leaders(shared.env.now()),
-            limits: Limits {
-                load_floor: shared.env.knobs().range_load_max.get() / LOAD_FLOOR_DIVISOR,
-                ..Limits::default()
-            },
+            limits: Limits { load_floor, ..Limits::default() },
         })
     }
 

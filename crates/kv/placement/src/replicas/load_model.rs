@@ -22,6 +22,7 @@
 //! A move is made if it is a *relief*, which takes load from an overloaded node, or if it raises the affinity. Either needs a clear
 //! gain. The move back then has the opposite gain, so small fluctuations undo nothing. A node is *overloaded* a tenth above the
 //! mean. The mean counts as at least the *floor*, by default a fiftieth of a core, so nothing is relieved in a quiet cluster.
+//! The floor is lower once a node is saturated.
 //!
 //! ## An example
 //!
