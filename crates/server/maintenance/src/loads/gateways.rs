@@ -14,12 +14,15 @@ const PAIRS_MIN: usize = 32;
 const CHANCE_MAX: f64 = 0.56;
 /// The fewest consecutive samples of one gateway that count as its part.
 const RUN_MIN: usize = 5;
+/// Only commits count if at least one in this many samples is one, because a slow transaction reads in several windows.
+const SAMPLES_PER_COMMIT_MAX: usize = 4;
 
 struct Request {
     position: Position,
     gateway: NodeId,
     /// Samples of the same window may belong to one transaction, and prove nothing together.
     window: usize,
+    is_commit: bool,
 }
 
 /// The sampled requests in the order of the layout.
@@ -34,8 +37,12 @@ impl GatewayOrder {
                     position: layout.position(&sample.span.start),
                     gateway: sample.gateway,
                     window,
+                    is_commit: sample.commit.is_some(),
                 });
             }
+        }
+        if requests.iter().filter(|request| request.is_commit).count() * SAMPLES_PER_COMMIT_MAX >= requests.len() {
+            requests.retain(|request| request.is_commit);
         }
         requests.sort_by(|a, b| a.position.cmp(&b.position));
         GatewayOrder(requests)
@@ -63,8 +70,10 @@ impl GatewayOrder {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use keyspace::Span;
-    use ranges::replica::load::{Cost, Sample};
+    use ranges::replica::load::{Commit, Cost, Sample};
 
     use super::*;
     use crate::layout::fixture::{key, layout};
@@ -91,6 +100,21 @@ mod tests {
         let labels: Vec<_> = by_tenant.cuts().iter().map(Position::label).collect();
         assert!(by_tenant.is_divided());
         assert_eq!(labels, [2, 4, 6, 8, 10].map(|tenant| key(1001, &[tenant])));
+    }
+
+    #[test]
+    fn slow_transactions_of_different_tenants_are_no_pattern() {
+        let window = |second: i64| {
+            let sample = |tenant: i64| Sample {
+                span: Span::point(key(1001, &[tenant, second])),
+                gateway: NodeId(tenant as u64 / 2 % 3),
+                cost: Cost::default(),
+                commit: (tenant % 3 == second).then(|| Arc::new(Commit { keys: Default::default(), anchor: None })),
+                weight: 1.0,
+            };
+            Window { samples: (0..60).map(sample).collect(), ..Window::default() }
+        };
+        assert!(!GatewayOrder::new(&layout(), [0, 1, 2].map(window).iter()).is_divided());
     }
 
     #[test]
