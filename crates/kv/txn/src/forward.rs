@@ -16,7 +16,6 @@
 //! A query needs none of that. It reads at a timestamp that the proxy fetches, and without a response the gateway runs it again.
 
 pub(crate) mod ids;
-pub(crate) mod window;
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -31,7 +30,7 @@ use rpc::range::{CheckKeysReply, CheckKeysRequest, ExportRequest, RangeBody, Ran
 
 use crate::error::unexpected;
 use crate::forward::ids::SpareId;
-use crate::forward::window::WINDOW_MIN;
+use crate::route::forward_window::WINDOW_MIN;
 use crate::unused_timestamp::UnusedId;
 use crate::{
     CatalogTimestamp, Footprint, ReadProtection, Transaction, TxnClient, TxnError, TxnOptions, TxnResult,

@@ -17,6 +17,7 @@
 mod base_scan;
 mod cache;
 mod forward;
+pub(crate) mod forward_window;
 pub(crate) mod hull;
 mod inherit;
 mod links;
@@ -42,9 +43,9 @@ use smallvec::SmallVec;
 
 pub(crate) use self::local::{FencedSpan, LocalLeader};
 use crate::TxnResult;
-use crate::forward::window::ForwardWindow;
 use crate::metrics::Metrics;
 use crate::readers::Readers;
+use crate::route::forward_window::ForwardWindow;
 use crate::route::hull::hull;
 use cache::RangeCache;
 use links::LinkCache;

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 /// It is less than a failover takes, which therefore hides the wait after a lost response.
-pub(super) const WINDOW_MIN: Duration = Duration::from_millis(500);
+pub(crate) const WINDOW_MIN: Duration = Duration::from_millis(500);
 const WINDOW_MAX: Duration = Duration::from_secs(6);
 /// The window is this multiple of the slowest recent response time.
 const MARGIN: u32 = 3;
