@@ -14,6 +14,7 @@ use super::collation::without_collate;
 use super::json_casts::converts_to_json;
 use super::lookup::QualifiedName;
 use super::placeholder::Placeholder;
+use super::polymorphic::with_checked_fields;
 use super::row::holds_records;
 use super::scope::Clause;
 use crate::plan::{Callee, SetCall};
@@ -387,7 +388,7 @@ impl Binder<'_> {
         if let Expr::Routine { routine, .. } = &mut expr {
             Arc::make_mut(routine).omitted = omitted;
         }
-        self.with_checked_fields(expr)
+        with_checked_fields(self, expr)
     }
 
     /// Calls a known function, such as that of a cast or an aggregate's transition function.

@@ -10,6 +10,7 @@ use super::Binder;
 use super::domain::has_domain;
 use super::literal::is_untyped;
 use super::lookup::QualifiedName;
+use super::polymorphic::with_checked_fields;
 
 /// The types of the left operand, if there is one, and of the right one.
 type OperandTypes = (Option<SqlType>, SqlType);
@@ -97,7 +98,7 @@ impl Binder<'_> {
                 self.declare_populated_row(entry.id, &mut args)?;
                 self.apply_ctype(entry.id, &mut args);
                 let function = self.variant(entry, &args)?.id;
-                let call = self.with_checked_fields(Expr::Call { function, args, ty: found.result.into() });
+                let call = with_checked_fields(self, Expr::Call { function, args, ty: found.result.into() });
                 self.with_text_cast(call, at)
             }
             function => self.call_function(function, args, at),

@@ -128,7 +128,7 @@ impl Binder<'_> {
     /// Shows a function that [populates a row](functions::populates_row) the domain of that row.
     pub(super) fn declare_populated_row(&self, function: FunctionId, args: &mut [Expr]) -> SqlResult<()> {
         let returns_row = |entry: &FunctionEntry| !entry.returns_set && entry.result == SqlType::ANYELEMENT.oid;
-        if self.constrained_fields(function, args).is_some()
+        if constrained_fields(self, function, args).is_some()
             && !self.is_stored()
             && (self.is_definition || !functions::by_id(function).is_some_and(returns_row))
         {
@@ -148,36 +148,35 @@ impl Binder<'_> {
         }
         Ok(())
     }
+}
 
-    /// The declared columns of the anonymous record that a call populates, if one of them has constraints. The function itself
-    /// sees only their base types.
-    fn constrained_fields(&self, function: FunctionId, args: &[Expr]) -> Option<RecordColumns> {
-        let row =
-            args.first().filter(|row| row.ty().oid == SqlType::RECORD.oid && functions::populates_row(function))?;
-        let columns = self.declaration(row)?.record_columns()?;
-        let mut domains = columns.iter().filter_map(|(_, ty)| self.definitions().bound_domain(*ty));
-        domains.any(|domain| domain.not_null || !domain.checks.is_empty()).then(|| columns.clone())
-    }
+/// The declared columns of the anonymous record that a call populates, if one of them has constraints. The function itself
+/// sees only their base types.
+fn constrained_fields(binder: &Binder<'_>, function: FunctionId, args: &[Expr]) -> Option<RecordColumns> {
+    let row = args.first().filter(|row| row.ty().oid == SqlType::RECORD.oid && functions::populates_row(function))?;
+    let columns = binder.declaration(row)?.record_columns()?;
+    let mut domains = columns.iter().filter_map(|(_, ty)| binder.definitions().bound_domain(*ty));
+    domains.any(|domain| domain.not_null || !domain.checks.is_empty()).then(|| columns.clone())
+}
 
-    /// Checks the fields of a call's result against their domains, if the call populates an anonymous record.
-    pub(super) fn with_checked_fields(&mut self, call: Expr) -> Expr {
-        let Expr::Call { function, args, ty } = &call else { return call };
-        let ty = if *ty == SqlType::RECORD { args.first().map_or(*ty, Expr::ty) } else { *ty };
-        let Some((declared, columns)) = self.constrained_fields(*function, args).zip(ty.record_columns()) else {
-            return call;
-        };
-        let slot = self.slots.for_let(0);
-        let row = Expr::Param { index: slot, ty };
-        let field = |(index, (_, base)): (usize, &(_, SqlType))| {
-            let (value, declared) = (field_of(&row, index, *base), declared.get(index).map_or(*base, |it| it.1));
-            match self.definitions().bound_domain(declared).filter(|_| self.erase_domain(declared).oid == base.oid) {
-                Some(domain) => Expr::CheckDomain { arg: Box::new(value), domain, each_element: !declared.is_domain() },
-                None => value,
-            }
-        };
-        let body = Expr::Row { fields: columns.iter().enumerate().map(field).collect(), ty };
-        Expr::Let { slot, value: Box::new(call), body: Box::new(body), each_element: false }
-    }
+/// Checks the fields of a call's result against their domains, if the call populates an anonymous record.
+pub(super) fn with_checked_fields(binder: &mut Binder<'_>, call: Expr) -> Expr {
+    let Expr::Call { function, args, ty } = &call else { return call };
+    let ty = if *ty == SqlType::RECORD { args.first().map_or(*ty, Expr::ty) } else { *ty };
+    let Some((declared, columns)) = constrained_fields(binder, *function, args).zip(ty.record_columns()) else {
+        return call;
+    };
+    let slot = binder.slots.for_let(0);
+    let row = Expr::Param { index: slot, ty };
+    let field = |(index, (_, base)): (usize, &(_, SqlType))| {
+        let (value, declared) = (field_of(&row, index, *base), declared.get(index).map_or(*base, |it| it.1));
+        match binder.definitions().bound_domain(declared).filter(|_| binder.erase_domain(declared).oid == base.oid) {
+            Some(domain) => Expr::CheckDomain { arg: Box::new(value), domain, each_element: !declared.is_domain() },
+            None => value,
+        }
+    };
+    let body = Expr::Row { fields: columns.iter().enumerate().map(field).collect(), ty };
+    Expr::Let { slot, value: Box::new(call), body: Box::new(body), each_element: false }
 }
 
 /// Removes the domain from a constant that is exempt from its checks. A stored expression would run them once it is loaded.
