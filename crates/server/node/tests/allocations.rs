@@ -7,9 +7,11 @@ use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 
 use env::Knobs;
+use node::Cluster;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 
-use crate::piped_client::{connect, pipes, run, single_node};
+use crate::piped_client::{connect, pipes_to, run};
+use crate::sql_client::{requests, start_cluster};
 
 thread_local! {
     static ALLOCATIONS: Cell<u64> = const { Cell::new(0) };
@@ -108,17 +110,33 @@ async fn allocations(pipe: &mut DuplexStream, statements: &[&str]) -> u64 {
     counts[counts.len() / 2]
 }
 
-#[tokio::test(start_paused = true)]
-async fn prepared_statements_allocate_little() {
-    let cluster = single_node(Knobs { checks_invariants: false, ..Knobs::default() }).await;
+/// A cluster whose first node leads everything, and a session at its last node.
+async fn start(nodes: usize) -> (Cluster, DuplexStream) {
+    let cluster = start_cluster(nodes, Knobs { checks_invariants: false, ..Knobs::default() }).await;
     run(&connect(&cluster, 1).await[0], SCHEMA).await;
     // The announcement of the schema change ends.
     tokio::time::sleep(std::time::Duration::from_secs(1)).await;
-    let pipe = &mut pipes(&cluster, 1).remove(0);
-    exchange(pipe, &message(b"", &[&[0, 3, 0, 0], b"user\0app\0database\0cairn\0\0"])).await;
-    let mut counts = Vec::new();
+    let mut pipe = pipes_to(cluster.node(nodes - 1), 1).remove(0);
+    exchange(&mut pipe, &message(b"", &[&[0, 3, 0, 0], b"user\0app\0database\0cairn\0\0"])).await;
+    (cluster, pipe)
+}
+
+#[tokio::test(start_paused = true)]
+async fn prepared_statements_allocate_little() {
+    let ((_cluster, mut pipe), mut counts) = (start(1).await, Vec::new());
     for (statements, limit) in [(&[SELECT][..], 6), (&[UPDATE], 30), (&[INSERT], 40), (&TPC_B, 60)] {
-        counts.push((allocations(pipe, statements).await, limit));
+        counts.push((allocations(&mut pipe, statements).await, limit));
     }
     assert!(counts.iter().all(|(count, limit)| count <= limit), "the counts with their limits: {counts:?}");
+}
+
+/// The count includes both ends, and the test's network in place of TCP.
+#[tokio::test(start_paused = true)]
+async fn a_remote_point_read_takes_one_request_and_few_allocations() {
+    let (cluster, mut pipe) = start(3).await;
+    let count = allocations(&mut pipe, &[SELECT]).await;
+    assert!(count <= 48, "{count}");
+    let bind = message(b"B", &[&[0, b'a', 0, 0, 0, 0, 1, 0, 0, 0, 1], b"7", &[0, 0]]);
+    let read = [bind, message(b"E", &[&[0; 5]]), message(b"S", &[])].concat();
+    assert_eq!(requests(&cluster, 2, exchange(&mut pipe, &read)).await.1.len(), 1);
 }

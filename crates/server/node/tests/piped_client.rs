@@ -1,7 +1,7 @@
 //! SQL clients of a single node under paused time. They use pipes, because that time would pass while a socket is awaited.
 
 use env::Knobs;
-use node::Cluster;
+use node::{Cluster, Node};
 use pgfront::{Front, Gateway, Limits};
 use security::{Security, SecurityConfig};
 use tokio::io::DuplexStream;
@@ -15,7 +15,11 @@ pub async fn single_node(knobs: Knobs) -> Cluster {
 
 /// Connections on which nothing has been sent yet.
 pub fn pipes(cluster: &Cluster, count: usize) -> Vec<DuplexStream> {
-    let (node, env) = (cluster.node(0).clone(), cluster.node(0).env());
+    pipes_to(cluster.node(0), count)
+}
+
+pub fn pipes_to(node: &Node, count: usize) -> Vec<DuplexStream> {
+    let (node, env) = (node.clone(), node.env());
     let gateway = move || Some(Gateway { server: node.sql().clone(), cluster: node.cluster() });
     let security = Security::start(env, SecurityConfig::default()).unwrap();
     let front = Front::new(env.clone(), gateway, security, Limits::default());
