@@ -10,6 +10,9 @@
 //! * **A range may be in a merge.** If the left range has its quorum, it must finish or cancel the merge first, and the
 //!   plan is made again. Otherwise both continue on the same node, so that they merge if the log there says so.
 //! * **Keys without a surviving replica** stay unavailable, or get a new, empty range.
+//!
+//! Ids continue above all that any survivor knows, and timestamps a minute above. A million storage ids and OIDs are skipped, and
+//! 2,048 column ids of each relation, because surviving rows may hold those of lost objects.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

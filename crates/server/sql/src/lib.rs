@@ -5,7 +5,8 @@
 //! * `routines`: SQL and PL/pgSQL functions, procedures and triggers.
 //! * `statement`: the one runner of statements, with transaction blocks, portals and retries.
 //!
-//! What the sessions of a node share is in the crate `gateway`, and the jobs that drive sessions are in `background`.
+//! What the sessions of a node share is in the crate `gateway`, and the jobs that drive sessions are in `background`. The one
+//! call upwards is REFRESH of an incremental view, through `Server::catch_up_view`.
 //!
 //! The public asynchronous functions return boxed futures, so their code is generated here and not in each caller's crate.
 

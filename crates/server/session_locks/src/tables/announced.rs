@@ -5,6 +5,12 @@
 //!
 //! The list also has the commits that write global tables (protocol.md, rule 73). They concern only the readers of those tables,
 //! so they count neither as locks nor as their ends.
+//!
+//! A requester announces locally before it lists the live nodes. A starting node fetches all announcements after its first
+//! heartbeat, and before it accepts sessions. So it is either in the list or finds the announcement. An unresponsive node is
+//! retried until it is declared dead, which fails its open transactions (rule 59). When it returns, its statements take real weak
+//! locks until it has fetched the announcements again. A withdrawal can be lost, so nodes check their announcements with the
+//! owners every five seconds.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

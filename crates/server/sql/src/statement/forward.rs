@@ -7,6 +7,11 @@
 //! A statement is forwarded if it is a [`RowWrite`] of a table without partitions, has no join, subquery, trigger or user
 //! function, and uses sequences only to fill the columns of an INSERT. Its session must never have created a temporary object,
 //! and must have neither an advisory lock nor a low priority.
+//!
+//! The gateway chooses the transaction's id, a deadline three recent response times ahead, but at least half a second, and the
+//! *write scope*: the rows' keys, or for a serial key the 8,192 values after the session's `currval`. It derives RETURNING and
+//! `currval` from the rows written there, which it searches for after a lost response. Each response brings an unused timestamp,
+//! which serves as an id for ten seconds.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

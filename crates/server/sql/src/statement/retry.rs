@@ -4,6 +4,10 @@
 //! transaction that cannot be serialized is aborted and retried if the client has seen nothing of it. Neither happens after
 //! an effect that survives a rollback, such as `setval` (protocol.md, rule 21). The nested statements that follow such an
 //! effect restart by themselves instead (rule 40).
+//!
+//! A procedure's COMMIT is such an effect too, as is moving an older cursor that is not materialized. The enclosing statements
+//! then keep their snapshots under READ COMMITTED, and have their reads refreshed under SERIALIZABLE. EXCEPTION can catch a
+//! conflict that remains.
 
 use std::time::Duration;
 
