@@ -56,10 +56,14 @@ pub const SYSTEM_RANGE: RangeId = RangeId(1);
 pub const SPLIT_KEY_BYTES_MAX: usize = 8 << 10;
 
 /// The most spans that a range may own, for the same reason.
-pub const RANGE_SPANS_MAX: usize = 1024;
+pub const RANGE_SPANS_MAX: usize = 8192;
 
 /// The longest key or bound that is kept exactly in a structure which limits the count of its entries and not their size.
 pub const TRACKED_KEY_BYTES_MAX: usize = 4 << 10;
+
+/// In an index with buckets, this byte takes the place of the bucket's number in the keys of the index's directory. It sorts after
+/// every number.
+pub const BUCKET_DIRECTORY: u8 = 0xf0;
 
 /// The table that holds the catalog's version key and changes key.
 pub const CATALOG_VERSION_TABLE: TableId = TableId(1);

@@ -184,6 +184,7 @@ fn erase_table(table: &TableDescriptor, how: TableUse) -> TableDescriptor {
         next_index: blank.next_index,
         options: blank.options,
         colocate_with: blank.colocate_with,
+        tenancy: blank.tenancy,
         replica_identity: blank.replica_identity,
         replica_index: blank.replica_index,
         // Privileges apply when a statement starts.

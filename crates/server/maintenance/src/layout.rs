@@ -7,10 +7,10 @@ mod span_map;
 
 use std::sync::Arc;
 
-use catalog::{Catalog, ColocationGroup, Descriptor, DescriptorSet, Table, ValueEncoding};
+use catalog::{Catalog, ColocationGroup, Descriptor, DescriptorSet, IndexDescriptor, Table, ValueEncoding};
 use keyspace::{
-    IndexId, Key, PlacementRules, Slices, Span, SpanSet, TableId, Timestamp, encoding, index_prefix, index_span,
-    storage_span, table_span,
+    BUCKET_DIRECTORY, IndexId, Key, PlacementRules, Slices, Span, SpanSet, TableId, Timestamp, encoding, index_prefix,
+    index_span, storage_span, table_span,
 };
 use rpc::{KvError, KvResult};
 
@@ -118,6 +118,16 @@ fn spans_of(table: &Table) -> [Vec<Span>; 3] {
     [ruled.collect(), SpanSet::from_iter(used).as_slice().to_vec(), Vec::from_iter(keyless)]
 }
 
+/// The spans of an index whose keys go on with the value of a group. A directory has buckets of its own, after the entries.
+fn member_spans(table: &Table, index: &IndexDescriptor) -> Vec<Span> {
+    let Some(all) = table.storage().map(|storage| index_span(storage, index.id)) else { return Vec::new() };
+    if !index.has_directory() {
+        return vec![all];
+    }
+    let directory = concat(&all.start, &[BUCKET_DIRECTORY]);
+    vec![Span::new(all.start, directory.clone()), Span::new(directory, all.end)]
+}
+
 /// A relation's part of [`Layout::constrained`].
 fn constrained_spans(table: &Table) -> impl Iterator<Item = (Span, &Table)> {
     let forms = [table].into_iter().chain(table.rewrite.as_ref().map(|rewrite| &rewrite.target));
@@ -172,7 +182,7 @@ impl Layout {
             outdated.iter().flat_map(|group| &group.members).for_each(|member| self.members.remove(member));
         }
         for group in sets.iter().filter_map(|set| ColocationGroup::of(set)) {
-            let spans = group.members.iter().filter_map(|(table, index)| Some(index_span(table.storage()?, index.id)));
+            let spans = group.members.iter().flat_map(|(table, index)| member_spans(table, index));
             let group = Arc::new(Group { version: self.version, encoding: group.encoding, members: spans.collect() });
             group.members.iter().for_each(|member| self.members.insert(member.clone(), group.clone()));
         }
@@ -219,7 +229,7 @@ impl Layout {
             return key;
         }
         let mut rest = &key[prefix.len()..];
-        match index.shards.and_then(|_| encoding::take_int(&mut rest)) {
+        match index.shard_count().and_then(|_| encoding::take_int(&mut rest)) {
             Some(_) => &key[..key.len() - rest.len()],
             None => prefix,
         }

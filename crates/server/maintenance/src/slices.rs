@@ -10,7 +10,7 @@ use std::time::Duration;
 use catalog_store::rows::slices_lock_key;
 use env::{Env, Mono, probe};
 use futures::future::join_all;
-use keyspace::{Key, LockMode, LockWait, RANGE_SPANS_MAX, Slices, Span, SpanSet, system_span, table_span};
+use keyspace::{Key, LockMode, LockWait, Slices, Span, SpanSet, system_span, table_span};
 use tokio::sync::watch;
 use txn::{Keep, TxnClient, TxnError, TxnOptions, TxnResult, WantedSlices};
 
@@ -24,7 +24,7 @@ const MOVES_MAX: usize = 16;
 /// The pause before a table is tried again after a failure.
 const BACKOFF: Duration = Duration::from_secs(10);
 /// Slices give a range at most this many spans. The rest of its limit is left to colocation groups.
-const TARGET_SPANS_MAX: usize = RANGE_SPANS_MAX / 2;
+const TARGET_SPANS_MAX: usize = 512;
 
 /// The slices that a split takes from a table's tail. Later splits halve them.
 const SHARED_SLICES: u32 = 256;

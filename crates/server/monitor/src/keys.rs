@@ -56,8 +56,16 @@ fn storage_of(key: &Key) -> Option<TableId> {
 
 fn values(catalog: &Catalog, table: &Table, index: &IndexDescriptor, mut rest: &[u8]) -> Vec<(String, String)> {
     let mut values = Vec::new();
-    if index.shards.is_some() {
-        values.extend(encoding::take_int(&mut rest).map(|shard| ("shard".to_owned(), shard.to_string())));
+    if index.shard_count().is_some() {
+        let label = match rest.strip_prefix(&[keyspace::BUCKET_DIRECTORY]).filter(|_| index.has_directory()) {
+            Some(after) => {
+                rest = after;
+                "directory of bucket"
+            }
+            None if index.buckets.is_some() => "bucket",
+            None => "shard",
+        };
+        values.extend(encoding::take_int(&mut rest).map(|shard| (label.to_owned(), shard.to_string())));
     }
     if !index.exclusion.is_empty() || !inverted_classes(table, index).is_empty() {
         return values;

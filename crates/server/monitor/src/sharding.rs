@@ -25,7 +25,7 @@ pub fn sharding_statements(
         && !index.deferrable
         && index.exclusion.is_empty();
     // The index of a table without a key has no name.
-    if !can_have_shards || index.shards.is_some() || index.name.is_empty() {
+    if !can_have_shards || index.shard_count().is_some() || index.name.is_empty() {
         return Vec::new();
     }
     let shards = (SHARDS_PER_NODE * nodes.max(1)).min(SHARDS_MAX) as u32;

@@ -13,6 +13,7 @@
 
 mod assign;
 mod binary;
+pub mod buckets;
 mod builtin;
 pub mod cancel;
 mod capabilities;

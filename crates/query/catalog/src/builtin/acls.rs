@@ -34,7 +34,7 @@ const MEMORY_VIEWS: [&str; 4] =
     ["pg_aios", "pg_backend_memory_contexts", "pg_shmem_allocations", "pg_shmem_allocations_numa"];
 
 /// The relations of `cairn` that every role may read. The others show keys and statements of all roles.
-const PUBLIC_IN_CAIRN: [&str; 4] = ["branches", "fast_paths", "nodes", "settings"];
+const PUBLIC_IN_CAIRN: [&str; 5] = ["branches", "fast_paths", "nodes", "settings", "tenant_members"];
 
 pub fn initial(object: &Securable) -> Acl {
     let with =

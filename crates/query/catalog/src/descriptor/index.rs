@@ -3,7 +3,7 @@
 use keyspace::IndexId;
 use types::{KeyFormat, Oid, SqlType};
 
-use super::{ColumnId, IndexMethod, StoredExpr};
+use super::{Buckets, ColumnId, IndexMethod, StoredExpr};
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct IndexDescriptor {
@@ -31,6 +31,8 @@ pub struct IndexDescriptor {
     pub state: IndexState,
     /// `WITH (hash_shards = …)`: entries are spread over this many key prefixes by a hash of the key.
     pub shards: Option<u32>,
+    /// Set in the tables of tenants, for the indexes that are stored with the rows. It excludes `shards`.
+    pub buckets: Option<Buckets>,
     /// The other storage parameters, as written.
     pub options: Vec<(String, String)>,
     /// The index of the partitioned table to which this one is attached.
@@ -100,6 +102,7 @@ impl IndexDescriptor {
             initially_deferred: false,
             state: IndexState::Public,
             shards: None,
+            buckets: None,
             options: Vec::new(),
             parent: None,
             statistics_targets: Vec::new(),

@@ -9,7 +9,7 @@ use types::{Oid, SqlType, UserTypeKind};
 use super::{
     Acl, AclClass, AclItem, CheckDescriptor, ColumnDescriptor, ColumnId, ForeignKeyDescriptor, IndexColumn,
     IndexDescriptor, IndexState, ObjectId, OwnBound, PartitionScheme, PolicyDescriptor, StoredExpr, StoredQuery,
-    TriggerDescriptor,
+    Tenancy, TriggerDescriptor,
 };
 
 /// The OID of the schema `cairn`. It is below the OIDs that PostgreSQL assigns during `initdb`.
@@ -32,7 +32,8 @@ pub struct TableDescriptor {
     /// In `attnum` order, including dropped and hidden columns.
     pub columns: Vec<ColumnDescriptor>,
     pub next_column: ColumnId,
-    /// A relation with rows has its primary index first, on the primary key or on the hidden row id.
+    /// A relation with rows has its primary index first: on the primary key, on the hidden row id, or
+    /// [on a home and the primary key](IndexDescriptor::is_home_storage).
     pub indexes: Vec<IndexDescriptor>,
     pub next_index: IndexId,
     pub checks: Vec<CheckDescriptor>,
@@ -59,6 +60,7 @@ pub struct TableDescriptor {
     /// `WITH (colocate_with = …)`. The table may have been dropped since: see
     /// [`Catalog::colocation_target`](crate::Catalog::colocation_target).
     pub colocate_with: Option<Oid>,
+    pub tenancy: Option<Tenancy>,
     /// `None` is DEFAULT: the primary key.
     pub replica_identity: Option<ReplicaIdentity>,
     /// The index of [`ReplicaIdentity::Index`], which may have been dropped since.
@@ -206,6 +208,7 @@ impl TableDescriptor {
             had_children: false,
             options: Vec::new(),
             colocate_with: None,
+            tenancy: None,
             replica_identity: None,
             replica_index: None,
             constraint_epoch: None,
@@ -288,7 +291,7 @@ impl TableDescriptor {
         self.indexes.first()
     }
 
-    /// All indexes but the one on the hidden row id, which is invisible in SQL.
+    /// All indexes but a primary index on the hidden row id or on a home, which is invisible in SQL.
     pub fn named_indexes(&self) -> impl Iterator<Item = &IndexDescriptor> {
         self.indexes.iter().filter(|index| index.oid != Oid(0))
     }

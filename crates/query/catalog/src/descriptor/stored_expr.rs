@@ -49,6 +49,10 @@ impl StoredExpr {
     /// because its parameter is declared as `internal`.
     pub const IDENTITY_NEXTVAL: FunctionId = FunctionId(9932);
 
+    /// The next value of a sequence that names the bucket of a home. Its parameters are the sequence, the home, the count of
+    /// buckets, and whether the column is an identity column. No default stores it, and SQL cannot call it.
+    pub const NEXTVAL_IN_BUCKET: FunctionId = FunctionId(9935);
+
     /// True for both forms of `nextval`.
     pub fn is_nextval(function: FunctionId) -> bool {
         function == NEXTVAL || function == StoredExpr::IDENTITY_NEXTVAL

@@ -153,7 +153,7 @@ record!(TableDescriptor {
     11 checks, 12 foreign_keys, 13 referenced_by, 14 options, 15 replica_identity, 16 replica_index, 17 persistence,
     18 triggers, 19 partition_of, 20 constraint_epoch, 21 foreign_keys_disabled, 22 acl, 23 column_acls, 24 row_type_acl,
     25 row_security, 26 force_row_security, 27 policies, 28 truncations, 40 inherits, 41 children, 42 had_children,
-    60 rewrite, 70 colocate_with, 71 own_bound,
+    60 rewrite, 70 colocate_with, 71 own_bound, 72 tenancy,
 } without newer_constraints);
 record!(TableRewrite { 1 job, 2 target, 3 values, 4 settings, 5 sequences, 6 uses, 7 relations_hash, 8 began_at });
 codes!(ReplicaIdentity { 1 Nothing, 2 Full, 3 Index });
@@ -174,8 +174,10 @@ record!(IndexDescriptor {
     1 id, 2 oid, 3 name, 4 unique, 5 primary, 6 columns, 7 include, 8 constraint, 9 state, 10 shards, 11 method,
     12 nulls_not_distinct, 13 expressions, 14 predicate, 15 exclusion, 16 deferrable, 17 initially_deferred, 18 options,
     19 parent, 20 clustered, 21 collation_version, 30 key_format, 31 statistics_targets, 40 without_overlaps,
-    60 marked_invalid, 61 marked_unready,
+    60 marked_invalid, 61 marked_unready, 70 buckets,
 });
+record!(Tenancy { 1 tenant_table, 2 home, 3 is_direct, 4 buckets, 5 tenant_column });
+record!(Buckets { 1 column, 2 count, 3 has_directory });
 codes!(KeyFormat { 1 Untyped, 2 Typed } or Untyped);
 record!(IndexColumn { 1 column, 2 descending, 3 nulls_first, 4 operator_class, 5 collation });
 codes!(IndexState { 1 WriteOnly, 2 Public, 3 Newer });

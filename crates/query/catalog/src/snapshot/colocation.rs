@@ -11,8 +11,8 @@ use super::Catalog;
 use super::index::IndexKey;
 use crate::descriptor::{ColumnId, ForeignKeyDescriptor, IndexDescriptor, IndexMethod, Table, TableDescriptor};
 
-/// A range needs one span for each member. Later members are left out, so that it has spans to spare.
-const MEMBERS_MAX: usize = RANGE_SPANS_MAX / 2;
+/// A range needs a span for each member and for each directory. Later members are left out, so that it has spans to spare.
+const MEMBERS_MAX: usize = RANGE_SPANS_MAX * 3 / 8;
 
 pub struct ColocationGroup<'c> {
     pub encoding: ValueEncoding,
@@ -23,11 +23,19 @@ pub struct ColocationGroup<'c> {
 impl<'c> ColocationGroup<'c> {
     /// The group of one set of [`Catalog::colocated_tables`], if it has two members.
     pub fn of(tables: &[&'c Table]) -> Option<ColocationGroup<'c>> {
-        let (encoding, mut members) = (LeadingColumn::of_table(tables.first()?)?.encoding, Vec::new());
+        let (first, mut members) = (tables.first()?, Vec::new());
+        let encoding = match first.tenancy {
+            // The keys of the tables of tenants begin with a bucket.
+            Some(_) => ValueEncoding::new(SqlType::INT8, false),
+            None => LeadingColumn::of_table(first)?.encoding,
+        };
         for &table in tables {
-            let leading = LeadingColumn::of_table(table)?;
-            let indexes = table.indexes.iter().filter(|index| LeadingColumn::of_index(table, index) == Some(leading));
-            members.extend(indexes.map(|index| (table, index)));
+            let leading = LeadingColumn::of_table(table);
+            let is_member = |index: &&IndexDescriptor| match leading {
+                Some(_) => LeadingColumn::of_index(table, index) == leading,
+                None => index.buckets.is_some() && table.placement_rules() == PlacementRules::default(),
+            };
+            members.extend(table.indexes.iter().filter(is_member).map(|index| (table, index)));
         }
         members.sort_by_key(|(table, index)| (table.storage(), index.id));
         members.truncate(MEMBERS_MAX);
@@ -43,7 +51,7 @@ pub struct ValueEncoding {
 }
 
 impl ValueEncoding {
-    fn new(ty: SqlType, descending: bool) -> ValueEncoding {
+    pub fn new(ty: SqlType, descending: bool) -> ValueEncoding {
         let base = match ty.base() {
             SqlType::INT2 | SqlType::INT4 => SqlType::INT8,
             SqlType::VARCHAR => SqlType::TEXT,
@@ -76,9 +84,10 @@ impl LeadingColumn {
         LeadingColumn::of_index(table, table.primary().filter(|_| table.stores_rows() && !table.is_temporary())?)
     }
 
-    /// `None` if the keys begin with something else: a shard, a term, an expression or a row id.
+    /// `None` if the keys begin with something else: a shard, a bucket, a term, an expression or a row id.
     fn of_index(table: &TableDescriptor, index: &IndexDescriptor) -> Option<LeadingColumn> {
-        let is_ordered = index.method == IndexMethod::BTree && index.shards.is_none() && index.exclusion.is_empty();
+        let is_ordered =
+            index.method == IndexMethod::BTree && index.shard_count().is_none() && index.exclusion.is_empty();
         let part = index.columns.first().filter(|_| is_ordered)?;
         let ty = table.column(part.column).filter(|column| !column.hidden)?.ty;
         let ty = part.collation.map_or(ty, |oid| ty.with_collation(Collation::from_oid(oid)));
@@ -134,11 +143,15 @@ impl TableDescriptor {
     pub(super) fn colocation_targets(&self) -> Vec<Oid> {
         let leading = LeadingColumn::of_table(self);
         let keys = self.foreign_keys.iter().filter(|key| leading.is_some_and(|it| key.columns.contains(&it.column)));
-        keys.map(|key| key.target).chain(self.colocate_with).collect()
+        let tenant_table = self.tenancy.as_ref().map(|tenancy| tenancy.tenant_table);
+        keys.map(|key| key.target).chain(self.colocate_with).chain(tenant_table).collect()
     }
 
     /// True if this table declares or references `other` as its group. A table with placement rules shares no range with another.
     fn joins(&self, other: &TableDescriptor) -> bool {
+        if let Some(tenancy) = &self.tenancy {
+            return tenancy.tenant_table == other.oid && other.is_tenant_table() && self.database == other.database;
+        }
         let leading = |table: &TableDescriptor| {
             LeadingColumn::of_table(table).filter(|_| table.placement_rules() == PlacementRules::default())
         };

@@ -22,10 +22,11 @@ pub enum Mark {
     UncertainConversion,
     /// The database has an expiry time.
     Expiring,
+    TenantTable,
 }
 
 impl Mark {
-    pub(super) const ALL: [Mark; 8] = [
+    pub(super) const ALL: [Mark; 9] = [
         Mark::Rewritten,
         Mark::PlacementRules,
         Mark::Global,
@@ -34,6 +35,7 @@ impl Mark {
         Mark::LegacyPrivileges,
         Mark::UncertainConversion,
         Mark::Expiring,
+        Mark::TenantTable,
     ];
 
     pub(super) fn applies_to(self, descriptor: &Descriptor) -> bool {
@@ -42,6 +44,7 @@ impl Mark {
         match self {
             Mark::Rewritten => of_relation(|table| table.rewrite.is_some()),
             Mark::PlacementRules => of_relation(|table| table.placement_rules() != PlacementRules::default()),
+            Mark::TenantTable => of_relation(TableDescriptor::is_tenant_table),
             Mark::Global => of_relation(TableDescriptor::is_global),
             Mark::Jobs => of_relation(|table| {
                 table.option("ttl_column").is_some()

@@ -5,7 +5,7 @@ use sqlstate::SqlResult;
 use types::convert::TimestampTz;
 use types::datetime::arithmetic::timestamptz_plus_interval;
 use types::datetime::{SECOND, UNIX_EPOCH_SECONDS, timestamp_out_of_range};
-use types::{EvalContext, Interval};
+use types::{Datum, EvalContext, Interval, buckets};
 
 use crate::native::{Table, scalar};
 
@@ -15,6 +15,10 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
     scalar!("uuid_extract_version", |uuid: [u8; 16]| version(uuid)),
     scalar!("uuid_extract_timestamp", |uuid: [u8; 16]| timestamp(uuid).map(TimestampTz)),
     scalar!("gen_random_uuid", |call; | random(call.ctx)),
+    scalar!("uuid_in_bucket", |uuid: [u8; 16], home: &Datum, count: i32| {
+        let count = count.cast_unsigned();
+        buckets::uuid_in(uuid, buckets::of(home, count), count)
+    }),
     scalar!("uuid_generate_v4", |call; | random(call.ctx)),
     scalar!("uuid_generate_v3", |namespace: [u8; 16], name: &str| {
         let hash = Md5::new().chain_update(namespace).chain_update(name).finalize();
