@@ -30,6 +30,11 @@ CREATE INDEX ON place USING hnsw (v vector_l2_ops)
 CREATE TABLE account (id int PRIMARY KEY, n int)
 INSERT INTO account VALUES (1, 0), (2, 0), (3, 0)
 CREATE TABLE history (n int)
+CREATE TABLE shop (id int PRIMARY KEY)
+CREATE TABLE shelf (id int PRIMARY KEY, shop int NOT NULL REFERENCES shop, n int)
+ALTER TABLE shop SET TENANTS
+INSERT INTO shop VALUES (1), (2)
+INSERT INTO shelf VALUES (7, 1, 70), (8, 2, 80)
 ANALYZE
 CREATE DATABASE branch TEMPLATE cairn
 ALTER TABLE account SPLIT AT VALUES (1), (2), (3), (4)
@@ -249,3 +254,6 @@ SELECT sum(b) FROM item
 SET cairn.fast_paths = on
 BEGIN; UPDATE account SET n = 5 WHERE id = 1; INSERT INTO history VALUES (1); COMMIT
 DELETE FROM history RETURNING n
+
+-- case: tenant guess
+BEGIN; SELECT id FROM shop WHERE id = 1; SELECT n FROM shelf WHERE id = 7; SELECT n FROM shelf WHERE id = 8; COMMIT

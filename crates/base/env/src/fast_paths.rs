@@ -109,6 +109,7 @@ fast_paths! {
     PlainParameter: "plain parameter", 1;
     SequenceGrant: "sequence grant", 1;
     ReusedTransaction: "reused transaction", 1;
+    TenantGuess: "tenant guess", 1;
 }
 
 impl FastPath {

@@ -19,7 +19,7 @@ use crate::batch::row_bytes;
 use crate::eval::CallMemo;
 use crate::host::{Session, SettingsMark};
 use crate::spill::{SpillResources, SpillSpace};
-use crate::{CancelToken, Host};
+use crate::{CancelToken, Host, LastTenant};
 
 /// Given to every call of an operator. A correlated subquery runs under a clone of its own, whose parameter slots it fills.
 #[derive(Clone)]
@@ -51,6 +51,8 @@ pub struct Shared {
     pub is_schema_change: bool,
     /// The transaction's counter of hidden row ids.
     pub row_ids: Arc<AtomicU64>,
+    /// That of the transaction.
+    pub last_tenant: Arc<LastTenant>,
     /// The statement has read or locked a row with large values, so a row that it changes may have some.
     pub has_met_large_values: AtomicBool,
     /// The transaction's queue of deferred events. With `None`, every check runs at the end of the statement.
@@ -196,6 +198,7 @@ impl Context {
             statement_time: shared.statement_time,
             transaction_time: shared.transaction_time,
             row_ids: shared.row_ids.clone(),
+            last_tenant: shared.last_tenant.clone(),
             has_met_large_values: false.into(),
             deferred: None,
             formats: Arc::default(),

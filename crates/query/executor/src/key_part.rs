@@ -23,11 +23,25 @@ impl KeyPart {
     pub fn leading(matches: &[KeyMatch], index: &IndexFormat) -> Vec<KeyPart> {
         let parts = matches.iter().zip(&index.key).map_while(|(value, (column, _))| match value {
             KeyMatch::Value(value) if Conversion::between(column.ty, value.ty()) != Some(Conversion::None) => None,
-            KeyMatch::Value(Expr::Param { index, .. }) => Some(KeyPart::Param(*index)),
-            KeyMatch::Value(Expr::Const { value, .. }) => Some(KeyPart::Const(value.clone())),
+            KeyMatch::Value(value) => KeyPart::of(value),
             _ => None,
         });
         parts.collect()
+    }
+
+    /// The value that selects the bucket of a scan that has one key range.
+    pub fn home_of(scan: &Scan) -> Option<KeyPart> {
+        let KeyRanges::Some(ranges) = &scan.ranges else { return None };
+        let [KeyRange { home: Some(home), .. }] = &ranges[..] else { return None };
+        KeyPart::of(home)
+    }
+
+    fn of(value: &Expr) -> Option<KeyPart> {
+        match value {
+            Expr::Param { index, .. } => Some(KeyPart::Param(*index)),
+            Expr::Const { value, .. } => Some(KeyPart::Const(value.clone())),
+            _ => None,
+        }
     }
 
     pub fn value(&self, params: &[Datum]) -> Datum {

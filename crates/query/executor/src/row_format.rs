@@ -9,7 +9,7 @@
 //! ```
 //!
 //! In a hash-sharded index the shard number precedes the index key, which determines it. It is encoded as an integer
-//! column, so a [`Layout`] reads these keys too.
+//! column, so a [`Layout`] reads these keys too. In the tables of tenants, the number of a bucket takes that place.
 //!
 //! Positions refer to a *table row*: the visible columns in their order, then the hidden row id if there is one.
 

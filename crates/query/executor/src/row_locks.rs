@@ -14,7 +14,7 @@ use txn::{ChangesRequest, Isolation, KeyChange, LockSpec, LockWait};
 use types::Row;
 
 use super::large_values::read_row;
-use super::spans::{Targets, targets};
+use super::spans::{Targets, Versions, targets};
 use super::{Context, PlanRef};
 use catalog::SystemColumn;
 use planner::plan::{Node, Plan, Scan};
@@ -236,7 +236,7 @@ async fn scanned(ctx: &Context, scan: &Scan, key: &Key, value: &Bytes) -> SqlRes
     // Conditions that have become bounds of the index are not in the filter any more.
     let index = format.index(scan.index).ok_or_else(missing)?;
     let entry = index.key_of(&whole)?;
-    let is_within = match targets(ctx, index, &scan.ranges, &Row::new()).await? {
+    let is_within = match targets(ctx, index, &scan.ranges, Versions::All).await? {
         Targets::Points(keys) => keys.contains(&entry),
         Targets::Spans(spans) => spans.iter().any(|span| span.contains(&entry)),
     };

@@ -282,6 +282,9 @@ impl Scan {
     /// Pushes the filter down if that pays. Returns the [`limit_of`] the scan.
     fn prepare_reading(&mut self, ctx: &Context, targets: &Targets) -> Option<u64> {
         let limit = limit_of(ctx, &self.node);
+        if let Some(key) = targets.first_key() {
+            ctx.shared.last_tenant.note(reader_of(&mut self.access).index(), key);
+        }
         // A range that does not know where the consumer stops would raise the errors of rows beyond that.
         let may_stop_early = self.demand.rows() < usize::MAX && limit.is_none();
         if let (Some(filter), Targets::Spans(_)) = (&self.node.filter, targets)

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use catalog::Catalog;
 use keyspace::{Key, Span};
+use planner::plan::index::Shards;
 use planner::plan::{Node, Plan, Scan};
 use types::Datum;
 
@@ -29,6 +30,8 @@ struct IndexRead {
     index: usize,
     /// Empty if the keys follow from other rows.
     parts: Vec<KeyPart>,
+    /// See [`KeyRange::home`](planner::plan::KeyRange::home).
+    home: Option<KeyPart>,
 }
 
 impl SmallQuery {
@@ -49,16 +52,17 @@ impl SmallQuery {
         for (is_lookup, scan) in scans {
             let matches = KeyPart::matches_of(scan).filter(|matches| !matches.is_empty())?;
             let is_small = is_lookup || scan.rows_read <= ROWS_READ_MAX || scan.limit_hint.is_some();
-            if !is_small || !scan.table.stores_rows() || scan.lock.is_some() {
+            if !is_small || matches!(scan.shards(), Shards::All(_)) || !scan.table.stores_rows() || scan.lock.is_some()
+            {
                 return None;
             }
             let format = formats.get(&scan.table, catalog).ok()?;
-            let index = format.indexes.iter().position(|index| index.id == scan.index && !index.is_sharded())?;
+            let index = format.indexes.iter().position(|index| index.id == scan.index && !index.is_hash_sharded())?;
             // This fails for a system column, of which `ctid` has a meaning only in its session.
             let is_covering = format.access(index, &scan.columns).ok()?.is_covering;
             let parts = KeyPart::leading(matches, &format.indexes[index]);
-            reads.push(IndexRead { format: format.clone(), index, parts });
-            reads.extend((!is_covering).then(|| IndexRead { format, index: 0, parts: Vec::new() }));
+            reads.push(IndexRead { format: format.clone(), index, parts, home: KeyPart::home_of(scan) });
+            reads.extend((!is_covering).then(|| IndexRead { format, index: 0, parts: Vec::new(), home: None }));
         }
         (reads.len() > 1 && !reads[0].parts.is_empty()).then_some(SmallQuery { reads })
     }
@@ -67,14 +71,22 @@ impl SmallQuery {
     /// a colocation group.
     pub fn likely_keys(&self, params: &[Datum]) -> Option<Vec<Span>> {
         let mut keys: Vec<Span> = Vec::with_capacity(self.reads.len());
-        for IndexRead { format, index, parts } in &self.reads {
+        let mut last_bucket = None;
+        for IndexRead { format, index, parts, home } in &self.reads {
             let index = &format.indexes[*index];
+            let values = Vec::from_iter(parts.iter().map(|part| part.value(params)));
             let key = match keys.first() {
+                _ if index.has_buckets() => {
+                    let named = home.as_ref().and_then(|home| index.bucket_of(&home.value(params)));
+                    let of_first_part = values.first().and_then(|value| index.bucket_of(value));
+                    last_bucket = named.or(index.bucket_of_key(&values)).or(last_bucket).or(of_first_part);
+                    index.prefix_in(last_bucket?, &values).ok()?
+                }
                 Some(first) if parts.is_empty() => {
                     let IndexRead { format, index: first_index, .. } = &self.reads[0];
                     [index.prefix(), format.indexes[*first_index].order_of(&first.start)].concat()
                 }
-                _ => index.prefixes_of(&Vec::from_iter(parts.iter().map(|part| part.value(params)))).ok()?.pop()?,
+                _ => index.prefixes_of(&values).ok()?.pop()?,
             };
             keys.push(Span::point(Key::from(key)));
         }

@@ -2,6 +2,7 @@
 
 mod combine;
 mod convert;
+mod directory;
 mod entries;
 mod interval;
 mod inverted;
@@ -14,10 +15,12 @@ mod spatial;
 use functions::Expr;
 use keyspace::{Key, Span};
 use smallvec::{SmallVec, smallvec};
+use txn::ScanSpec;
 use types::keys::KeyColumn;
-use types::{Datum, Row, SqlType};
+use types::{Datum, EvalContext, Row, SqlType};
 
 pub use self::convert::Position;
+pub use self::directory::listed_buckets;
 pub use self::entries::Entries;
 pub use self::interval::Interval;
 pub use self::point::PointKey;
@@ -49,6 +52,13 @@ impl Targets {
         match self {
             Targets::Points(keys) => keys.len(),
             Targets::Spans(spans) => spans.len(),
+        }
+    }
+
+    pub fn first_key(&self) -> Option<&Key> {
+        match self {
+            Targets::Points(keys) => keys.first(),
+            Targets::Spans(spans) => spans.first().map(|span| &span.start),
         }
     }
 
@@ -85,7 +95,7 @@ pub async fn key_targets(ctx: &Context, scan: &Scan, index: &IndexFormat, outer:
     let table = || ctx.shared.formats.get(&scan.table, &ctx.shared.catalog);
     match &scan.ranges {
         KeyRanges::All => Ok(Targets::of_index(index)),
-        KeyRanges::Some(ranges) => range_targets(ctx, index, ranges, outer).await,
+        KeyRanges::Some(ranges) => range_targets(ctx, index, ranges, outer, Versions::OfSnapshot).await,
         KeyRanges::Union(scans) => Box::pin(combine::union(ctx, &*table()?, scans)).await,
         KeyRanges::Intersection(scans) => Box::pin(combine::intersection(ctx, &*table()?, scans)).await,
         KeyRanges::Ctids(values) => Box::pin(ctid_targets(ctx, index, values, outer)).await,
@@ -98,11 +108,18 @@ pub async fn key_targets(ctx: &Context, scan: &Scan, index: &IndexFormat, outer:
     }
 }
 
-/// Like [`scan_targets`], for checking a new version of a row. Ranges that only preselect rows for the filter give the
-/// whole index.
-pub async fn targets(ctx: &Context, index: &IndexFormat, ranges: &KeyRanges, outer: &[Datum]) -> SqlResult<Targets> {
+/// The entries that targets must contain.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Versions {
+    /// Those that the statement's snapshot sees. They can be found through the directory of an index.
+    OfSnapshot,
+    All,
+}
+
+/// Like [`scan_targets`], but ranges that only preselect rows for the filter give the whole index.
+pub async fn targets(ctx: &Context, index: &IndexFormat, ranges: &KeyRanges, versions: Versions) -> SqlResult<Targets> {
     match ranges {
-        KeyRanges::Some(ranges) => range_targets(ctx, index, ranges, outer).await,
+        KeyRanges::Some(ranges) => range_targets(ctx, index, ranges, &[], versions).await,
         KeyRanges::All
         | KeyRanges::Union(_)
         | KeyRanges::Intersection(_)
@@ -122,7 +139,13 @@ async fn ctid_targets(ctx: &Context, primary: &IndexFormat, values: &[Expr], out
     Ok(Targets::of(primary, keys, Vec::new()))
 }
 
-async fn range_targets(ctx: &Context, index: &IndexFormat, list: &[KeyRange], outer: &[Datum]) -> SqlResult<Targets> {
+async fn range_targets(
+    ctx: &Context,
+    index: &IndexFormat,
+    list: &[KeyRange],
+    outer: &[Datum],
+    versions: Versions,
+) -> SqlResult<Targets> {
     let key: SmallVec<[KeyColumn; 4]> = index.key.iter().map(|(column, _)| *column).collect();
     let (mut points, mut spans) = (Vec::new(), Vec::new());
     for range in list {
@@ -143,12 +166,21 @@ async fn range_targets(ctx: &Context, index: &IndexFormat, list: &[KeyRange], ou
         if bounds.as_ref().is_some_and(|(interval, _)| interval.is_empty) {
             continue;
         }
-        for values in combinations(ctx, &key, range, outer).await? {
-            if let Some(key) = index.point(&values)? {
+        let all = combinations(ctx, &key, range, outer).await?;
+        let buckets = match index.has_buckets() {
+            true => Box::pin(buckets_of(ctx, index, range, outer, &all, versions)).await?,
+            false => Vec::new(),
+        };
+        for (number, values) in all.iter().enumerate() {
+            if let Some(key) = index.point(values)? {
                 points.push(key);
                 continue;
             }
-            for prefix in index.prefixes_of(&values)? {
+            let prefixes = match buckets.get(number) {
+                Some(buckets) => buckets.iter().map(|bucket| index.prefix_in(*bucket, values)).collect(),
+                None => index.prefixes_of(values),
+            };
+            for prefix in prefixes? {
                 match &bounds {
                     Some((interval, column)) => interval.add_spans(prefix, column, &mut spans)?,
                     None => spans.push(Span::prefix(prefix.into())),
@@ -159,6 +191,34 @@ async fn range_targets(ctx: &Context, index: &IndexFormat, list: &[KeyRange], ou
     let targets = Targets::of(index, points, spans);
     ctx.shared.pace.count_key_bytes(targets.key_bytes());
     Ok(targets)
+}
+
+/// The buckets to search for each of the `combinations` of a range. It is empty if their values alone decide that.
+async fn buckets_of(
+    ctx: &Context,
+    index: &IndexFormat,
+    range: &KeyRange,
+    outer: &[Datum],
+    combinations: &[Row],
+    versions: Versions,
+) -> SqlResult<Vec<directory::Buckets>> {
+    if let Some(home) = &range.home {
+        let bucket = home_bucket(index, ctx.value(home, outer).await?, home.ty(), &ctx.eval());
+        return Ok(vec![directory::Buckets::from_iter(bucket); combinations.len()]);
+    }
+    if versions == Versions::All {
+        return Ok(Vec::new());
+    }
+    listed_buckets(ctx, index, combinations, ScanSpec::new(ctx.snapshot().with_own_writes(), Span::default())).await
+}
+
+/// The bucket of the rows whose home equals `value`, which has the type `ty`. `None` if no home can.
+fn home_bucket(index: &IndexFormat, value: Datum, ty: SqlType, eval: &EvalContext<'_>) -> Option<u32> {
+    let column = index.bucket_type().filter(|_| !value.is_null())?;
+    match Position::of(value, ty, column, eval) {
+        Position::At(home) => index.bucket_of(&home),
+        Position::Between { .. } => None,
+    }
 }
 
 /// The values that the range's leading columns may have, in the key encodings of those columns.

@@ -21,7 +21,9 @@ use crate::large_values::{ALL, Wanted, chunk_count, is_undecodable, read_row, re
 use crate::row_format::IndexFormat;
 use crate::spill::{Meter, WorkMemory};
 use crate::vector_index::first_fault;
-use crate::write::{ExclusionRead, ForeignKey, IndexPlan, NamedKey, RewritePlan, WritePlan, check_exclusion};
+use crate::write::{
+    ExclusionRead, ForeignKey, IndexPlan, NamedKey, RewritePlan, WritePlan, check_exclusion, missing_pointers,
+};
 
 /// 23503 unless every row of `table` satisfies the foreign key. With `former`, only the rows that have a parent under that key count.
 pub async fn validate_foreign_key(
@@ -268,6 +270,11 @@ impl Checker<'_> {
         let mut expected = Vec::with_capacity(rows.len());
         for row in rows {
             expected.extend(index.entries(self.ctx, row).await?.into_iter().map(|entry| (entry, row)));
+        }
+        let pointers = expected.iter().filter_map(|(_, row)| index.format().pointers_to(row).transpose());
+        let pointers = pointers.collect::<SqlResult<_>>()?;
+        if let Some(start) = missing_pointers(self.ctx, self.ctx.snapshot().with_own_writes(), pointers).await?.pop() {
+            return Err(self.bad_index(index, "has an entry that its directory does not list", &Key::from(start)));
         }
         let keys: Vec<Key> = expected.iter().map(|(entry, _)| entry.key.clone()).collect();
         for ((entry, row), stored) in expected.into_iter().zip(self.read(&keys).await?) {

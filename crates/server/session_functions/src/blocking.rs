@@ -69,10 +69,14 @@ pub fn call<'a>(
         return FUNCTIONS.start(session, ctx, function, args);
     };
     if is_read_only().unwrap_or(session.block.read_only) {
-        let what = if StoredExpr::is_nextval(function) { "nextval()" } else { "setval()" };
+        let what = if is_setval(function) { "setval()" } else { "nextval()" };
         return Some(Box::pin(std::future::ready(Err(read_only_error(what)))));
     }
     Some(change)
+}
+
+fn is_setval(function: FunctionId) -> bool {
+    !StoredExpr::is_nextval(function) && function != StoredExpr::NEXTVAL_IN_BUCKET
 }
 
 /// `None` stands for a time in the past.
@@ -116,12 +120,7 @@ mod tests {
     fn only_nextval_and_setval_change_sequences() {
         for function in functions::all() {
             let is_change = SEQUENCE_CHANGES.get(function.id).is_some();
-            assert_eq!(
-                is_change,
-                StoredExpr::is_nextval(function.id) || function.name == "setval",
-                "{}",
-                function.name
-            );
+            assert_eq!(is_change, !is_setval(function.id) || function.name == "setval", "{}", function.name);
             assert!(!is_change || FUNCTIONS.get(function.id).is_none(), "{}", function.name);
         }
     }

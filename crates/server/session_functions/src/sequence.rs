@@ -15,7 +15,7 @@ use gateway::sequence::Blocks;
 use smallvec::SmallVec;
 use sqlstate::{SqlError, SqlResult};
 use txn::{Keep, LockMode, LockWait, SequenceRequest, SequenceState};
-use types::{Datum, FunctionId, Oid};
+use types::{Datum, FunctionId, Oid, buckets};
 
 use self::expected::ExpectedCalls;
 use crate::table::{Entry, Immediate, Waiting, immediate};
@@ -42,6 +42,13 @@ pub(crate) const CHANGES: &[Entry<Waiting<Functions>>] = &[
             call.session.authorize_nextval(call.ctx, sequence)?;
         }
         call.session.nextval(call.ctx, sequence).await
+    }),
+    waiting!("nextval_in_bucket", |call; sequence: Oid, home: &Datum, count: i32, is_identity: bool| {
+        if !is_identity {
+            call.session.authorize_nextval(call.ctx, sequence)?;
+        }
+        let count = count.cast_unsigned();
+        call.session.nextval_in_bucket(call.ctx, sequence, buckets::of(home, count), count).await
     }),
     waiting!("setval_oid" | "setval3_oid", |call; sequence: Oid, last_value: i64, is_called: Option<bool>| {
         call.session.state.note_effect(Effect::Irreversible);
@@ -109,13 +116,7 @@ impl Functions {
 
     async fn nextval(&self, ctx: &Context, oid: Oid) -> SqlResult<i64> {
         let (name, known) = find(&self.catalog, oid)?;
-        if !self.sequences.lock().locked.contains(&oid) {
-            if self.lock_sequence(ctx, oid).await? && find(&*self.current_catalog(ctx, oid).await?, oid)?.1 != known {
-                self.with_blocks(known, |blocks| blocks.discard(oid));
-                self.state.carried(|carried| carried.discard(oid));
-            }
-            self.sequences.lock().locked.push(oid);
-        }
+        self.lock_for_nextval(ctx, oid, known).await?;
         let wanted = self.sequences.lock().expected.take(oid);
         let value = match self.state.carried(|carried| carried.pop(oid, known)) {
             Some(value) => value,
@@ -132,6 +133,45 @@ impl Functions {
                 value
             }
         };
+        self.state.sequences(|sequences| sequences.note_nextval(oid, value));
+        Ok(value)
+    }
+
+    /// Discards the unused values if the sequence has been altered.
+    async fn lock_for_nextval(&self, ctx: &Context, oid: Oid, known: &SequenceDescriptor) -> SqlResult<()> {
+        if !self.sequences.lock().locked.contains(&oid) {
+            if self.lock_sequence(ctx, oid).await? && find(&*self.current_catalog(ctx, oid).await?, oid)?.1 != known {
+                self.with_blocks(known, |blocks| blocks.discard(oid));
+                self.state.carried(|carried| carried.discard(oid));
+            }
+            self.sequences.lock().locked.push(oid);
+        }
+        Ok(())
+    }
+
+    /// A value that names `bucket`, unless the sequence has an increment or a maximum of its own.
+    ///
+    /// The sequence advances in steps of `count`. No other session gets a value between two steps of one allocation, and one of
+    /// those names the bucket. The first step only marks the start.
+    async fn nextval_in_bucket(&self, ctx: &Context, oid: Oid, bucket: u32, count: u32) -> SqlResult<i64> {
+        self.lock_for_nextval(ctx, oid, find(&self.catalog, oid)?.1).await?;
+        let catalog = self.current_catalog(ctx, oid).await?;
+        let (name, sequence) = find(&catalog, oid)?;
+        if (sequence.increment, sequence.max, sequence.cycle) != (1, i64::MAX, false) {
+            return self.nextval(ctx, oid).await;
+        }
+        let steps = SequenceDescriptor { increment: i64::from(count), ..sequence.clone() };
+        let wanted = self.sequences.lock().expected.take(oid);
+        let step = match self.with_blocks(&steps, |blocks| blocks.pop(oid, &steps)) {
+            Some(step) => step,
+            None => {
+                let mut values = self.server.allocate(&steps, block_size(&steps, wanted) + 1, ctx.fast_paths()).await?;
+                let second = values.pop_first(steps.increment).and_then(|_| values.pop_first(steps.increment));
+                self.with_blocks(&steps, |blocks| blocks.put(oid, &steps, values, steps.increment));
+                second.ok_or_else(|| exhausted(name, sequence))?
+            }
+        };
+        let value = buckets::integer_in(step, bucket, count);
         self.state.sequences(|sequences| sequences.note_nextval(oid, value));
         Ok(value)
     }

@@ -264,7 +264,7 @@ impl Finder<'_> {
             parts = vec![KeyPart { ty: SqlType::BYTEA.oid.0, ..KeyPart::default() }];
         }
         let primary = table.primary()?;
-        for part in &primary.columns {
+        for part in table.entry_suffix() {
             if is_inverted
                 || index.columns.iter().all(|own| own.column != part.column)
                 || index.key_format == KeyFormat::Typed && table.merges(index, part)
@@ -274,7 +274,7 @@ impl Finder<'_> {
         }
         parts.truncate(parts.iter().rposition(|part| part.is_replaced).map_or(0, |last| last + 1));
         let is_ordered = matches!(index.method, IndexMethod::BTree | IndexMethod::Hash) && index.exclusion.is_empty();
-        let is_plain = (is_ordered || is_inverted) && !index.method.is_vector() && index.shards.is_none();
+        let is_plain = (is_ordered || is_inverted) && !index.method.is_vector() && index.shard_count().is_none();
         (is_plain || parts.is_empty()).then_some(parts)
     }
 

@@ -113,7 +113,7 @@ impl Projection {
         } else {
             query.columns.iter().map(|(name, expr)| Ok((name.clone(), resolve(expr)?))).collect::<SqlResult<_>>()?
         };
-        let key = table.primary().into_iter().flat_map(|index| &index.columns);
+        let key = table.row_key().into_iter().flat_map(|index| &index.columns);
         let key = key.filter_map(|part| plain(table.column(part.column)?));
         let database = catalog.database_by_oid(table.database).map_or("", |database| &database.name);
         let [database, schema, name] = [database, catalog.schema_name(table.schema), &table.name].map(Value::from);

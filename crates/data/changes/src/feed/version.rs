@@ -113,7 +113,7 @@ impl<'a> TableVersion<'a> {
     pub fn key_columns(self) -> Vec<&'a ColumnDescriptor> {
         let leaves = self.leaves();
         let is_in_key = |leaf: &Table, name: &str| {
-            let mut parts = leaf.primary().into_iter().flat_map(|index| &index.columns);
+            let mut parts = leaf.row_key().into_iter().flat_map(|index| &index.columns);
             leaf.column_named(name).is_some_and(|column| parts.any(|part| part.column == column.id))
         };
         self.table.visible_columns().filter(|column| leaves.iter().any(|leaf| is_in_key(leaf, &column.name))).collect()

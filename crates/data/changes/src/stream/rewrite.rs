@@ -71,7 +71,7 @@ impl Rewrite<'_> {
     /// True if the consumer knows the rows only by a key that they no longer have, so that each is deleted and inserted.
     fn replaces_keys(&self) -> bool {
         let [old, new] = [self.old, self.new].map(|source| {
-            source.table.primary().map(|index| index.columns.iter().map(|part| part.column).collect::<Vec<_>>())
+            source.table.row_key().map(|index| index.columns.iter().map(|part| part.column).collect::<Vec<_>>())
         });
         !self.follows_keys && self.new.table.query().is_none() && old != new
     }
@@ -156,7 +156,7 @@ impl Rewrite<'_> {
         let olds = self.scan(OLD, self.before, drop_unconvertible).await?;
         let (mut matching, format) = (self.begin(olds).await?, self.old.format()?);
         matching.changes = deletes;
-        let key: Option<Vec<Column>> = self.old.table.primary().and_then(|index| {
+        let key: Option<Vec<Column>> = self.old.table.row_key().and_then(|index| {
             let find = |id| columns.iter().copied().find(|it| Some(it[OLD]) == format.position(id));
             index.columns.iter().map(|part| find(part.column)).collect()
         });

@@ -10,7 +10,7 @@ use super::reduction;
 use super::shuffle::ShuffledPlan;
 use crate::operator::KeyFilters;
 use crate::scan::Reader;
-use crate::spans::{Targets, targets};
+use crate::spans::{Targets, Versions, targets};
 use crate::{Context, PlanRef, Scope};
 
 pub struct ScanFragment {
@@ -85,7 +85,7 @@ async fn of_scan(
 ) -> SqlResult<ScanFragment> {
     let mut reader = Reader::new(ctx, &scan)?;
     let targets = match has_known_keys {
-        true => targets(ctx, reader.index(), &scan.ranges, &[]).await?,
+        true => targets(ctx, reader.index(), &scan.ranges, Versions::OfSnapshot).await?,
         false => Targets::of_index(reader.index()),
     };
     let spans = match targets {

@@ -1,5 +1,7 @@
 //! The keys and values of one index.
 
+mod buckets;
+
 use std::borrow::Cow;
 
 use catalog::{ColumnId, IndexColumn, IndexDescriptor, TableDescriptor};
@@ -12,6 +14,7 @@ use types::range_keys::{self, Window};
 use types::rows::{self, Layout};
 use types::{Collation, CompositeLayout, Datum, Definitions, KeyFormat, KeyRule, PartTypes, SqlType};
 
+use self::buckets::BucketFormat;
 use crate::shard::shard_of;
 
 /// Positions refer to an *index row*: a table row followed by the values of the key expressions or, in an inverted
@@ -23,8 +26,9 @@ pub struct IndexFormat {
     nulls_are_distinct: bool,
     /// `/table/index`.
     prefix: Vec<u8>,
-    /// The number of shards of a hash-sharded index.
+    /// The number of its hash shards or of its buckets, which count as shards here.
     shards: Option<u32>,
+    buckets: Option<BucketFormat>,
     /// The position and type of each declared key part.
     pub parts: Vec<(usize, SqlType)>,
     /// The width of a table row with the key expressions.
@@ -67,15 +71,17 @@ impl IndexFormat {
             key.iter().all(|(_, taken)| taken != position)
                 || index.key_format == KeyFormat::Typed && table.merges(index, part)
         };
-        let primary_key = key_parts(table, primary, columns)?.into_iter().zip(&primary.columns);
-        let suffix: Vec<_> = primary_key.filter(is_in_suffix).map(|(part, _)| part).collect();
+        let primary_key = table.entry_suffix().map(|part| Ok((key_part(table, primary, part, columns)?, part)));
+        let primary_key: Vec<_> = primary_key.collect::<SqlResult<_>>()?;
+        let suffix: Vec<_> = primary_key.into_iter().filter(is_in_suffix).map(|(part, _)| part).collect();
         let suffix_rules = key_rules(&suffix, primary.key_format, definitions);
         let mut format = IndexFormat {
             id: index.id,
             unique: index.id == primary.id || (index.unique && !index.deferrable),
             nulls_are_distinct: !index.nulls_not_distinct,
             prefix,
-            shards: index.shards,
+            shards: index.shard_count(),
+            buckets: BucketFormat::of(table, index, columns)?,
             parts,
             index_row_width: columns.len() + index.expressions.len(),
             key,
@@ -106,8 +112,8 @@ impl IndexFormat {
         self.suffix.is_empty() && self.id == IndexId::PRIMARY
     }
 
-    pub fn is_sharded(&self) -> bool {
-        self.shards.is_some()
+    pub fn is_hash_sharded(&self) -> bool {
+        self.shards.is_some() && self.buckets.is_none()
     }
 
     /// `/table/index`, the start of every key.
@@ -117,7 +123,10 @@ impl IndexFormat {
 
     /// The span of all entries.
     pub fn span(&self) -> Span {
-        Span::prefix(Key::from(self.prefix()))
+        match self.has_directory() {
+            true => Span::new(Key::from(self.prefix()), Key::from(self.directory())),
+            false => Span::prefix(Key::from(self.prefix())),
+        }
     }
 
     /// Whether the key of an index row has a NULL that makes it different from every other key.
@@ -142,7 +151,7 @@ impl IndexFormat {
         out.extend_from_slice(&self.prefix);
         let after_prefix = out.len();
         self.key.iter().try_for_each(|part| put_part(out, &row[part.1], part, &self.part_rules))?;
-        self.put_shard(out, after_prefix);
+        self.put_shard(out, after_prefix, self.bucket_of_row(row));
         if !self.identifies(row) {
             self.suffix.iter().try_for_each(|part| put_part(out, &row[part.1], part, &self.suffix_rules))?;
         }
@@ -159,15 +168,16 @@ impl IndexFormat {
             None => keys::put_ascending_bytes(out, term),
             Some(_) => put_part(out, &Datum::Bytea(term.to_vec().into()), part, &self.part_rules)?,
         }
-        self.put_shard(out, after_prefix);
+        self.put_shard(out, after_prefix, self.bucket_of_row(row));
         self.suffix.iter().try_for_each(|part| put_part(out, &row[part.1], part, &self.suffix_rules))
     }
 
-    /// Inserts the shard number at `at`. The rest of `out` must be the whole index key.
+    /// Inserts the shard number at `at`. For a hash shard, the rest of `out` must be the whole index key.
     #[inline]
-    fn put_shard(&self, out: &mut Vec<u8>, at: usize) {
+    fn put_shard(&self, out: &mut Vec<u8>, at: usize, bucket: Option<u32>) {
         let Some(shards) = self.shards else { return };
-        let shard = shard_of(&out[at..], shards);
+        assert_eq!(bucket.is_some(), self.buckets.is_some(), "the key of an entry needs its bucket");
+        let shard = bucket.unwrap_or_else(|| shard_of(&out[at..], shards));
         let end = out.len();
         encoding::put_int(out, i64::from(shard));
         let width = out.len() - end;
@@ -186,7 +196,7 @@ impl IndexFormat {
             return Ok(false);
         }
         self.put_prefix(values, out)?;
-        self.put_shard(out, self.prefix.len());
+        self.put_shard(out, self.prefix.len(), self.bucket_of_key(values));
         Ok(true)
     }
 
@@ -232,13 +242,14 @@ impl IndexFormat {
         Span::new(start, end)
     }
 
-    /// The prefix of the entries whose leading key parts have these values. If not all parts are given, a sharded index
-    /// has one prefix for each shard.
+    /// The prefix of the entries whose leading key parts have these values. If they do not determine the shard,
+    /// there is one prefix for each.
     pub fn prefixes_of(&self, values: &[Datum]) -> SqlResult<SmallVec<[Vec<u8>; 1]>> {
         let mut prefix = Vec::new();
         self.put_prefix(values, &mut prefix)?;
-        if self.shards.is_none() || values.len() >= self.key.len() {
-            self.put_shard(&mut prefix, self.prefix.len());
+        let bucket = self.bucket_of_key(values);
+        if self.shards.is_none() || bucket.is_some() || self.is_hash_sharded() && values.len() >= self.key.len() {
+            self.put_shard(&mut prefix, self.prefix.len(), bucket);
             return Ok(smallvec![prefix]);
         }
         let columns = &prefix[self.prefix.len()..];
@@ -247,13 +258,15 @@ impl IndexFormat {
 
     /// `/table/index/shard` of each shard; `/table/index` of an index that has none.
     pub fn shard_prefixes(&self) -> impl Iterator<Item = Vec<u8>> {
-        (0..self.shards.unwrap_or(1)).map(move |shard| {
-            let mut prefix = self.prefix.clone();
-            if self.shards.is_some() {
-                encoding::put_int(&mut prefix, i64::from(shard));
-            }
-            prefix
-        })
+        (0..self.shards.unwrap_or(1)).map(|shard| self.shard_prefix(shard))
+    }
+
+    pub fn shard_prefix(&self, shard: u32) -> Vec<u8> {
+        let mut prefix = self.prefix.clone();
+        if self.shards.is_some() {
+            encoding::put_int(&mut prefix, i64::from(shard));
+        }
+        prefix
     }
 
     /// In each shard, the key at which entries with these leading values, or greater ones, begin.
@@ -263,13 +276,20 @@ impl IndexFormat {
         Ok(self.shard_prefixes().map(|shard| Key::from([shard, columns.clone()].concat())).collect())
     }
 
-    /// Divides spans by shard, and omits the shards that they do not touch.
+    /// Divides spans, which are in the order of keys, by shard. It omits the shards that they do not touch.
     pub fn by_shard(&self, spans: &[Span]) -> Vec<Vec<Span>> {
-        let parts = |shard: Vec<u8>| {
-            let shard = Span::prefix(Key::from(shard));
-            spans.iter().filter(|span| span.overlaps(&shard)).map(|span| span.intersection(&shard)).collect::<Vec<_>>()
-        };
-        self.shard_prefixes().map(parts).filter(|parts| !parts.is_empty()).collect()
+        let mut parts: Vec<(u32, Span)> = Vec::with_capacity(spans.len());
+        for span in spans {
+            let first = span.start.get(self.prefix.len()..).and_then(|mut rest| encoding::take_int(&mut rest));
+            for number in first.and_then(|first| u32::try_from(first).ok()).unwrap_or(0)..self.shards.unwrap_or(1) {
+                let shard = Span::prefix(Key::from(self.shard_prefix(number)));
+                parts.extend(span.overlaps(&shard).then(|| (number, span.intersection(&shard))));
+                if span.end <= shard.end {
+                    break;
+                }
+            }
+        }
+        parts.chunk_by(|a, b| a.0 == b.0).map(|parts| parts.iter().map(|(_, span)| span.clone()).collect()).collect()
     }
 
     /// The part of a key that determines its order in the index: all but the prefix and the shard.
@@ -438,15 +458,22 @@ fn key_parts(
     index: &IndexDescriptor,
     columns: &[ColumnId],
 ) -> SqlResult<Vec<(KeyColumn, usize)>> {
-    let resolve = |part: &IndexColumn| {
-        let (ty, position) = match part.column.expression_position() {
-            Some(number) => (index.expressions.get(number)?.ty(), columns.len() + number),
-            None => (table.column(part.column)?.ty, columns.iter().position(|id| *id == part.column)?),
-        };
-        let ty = part.collation.map_or(ty, |oid| ty.with_collation(Collation::from_oid(oid)));
-        Some((KeyColumn { ty, descending: part.descending, nulls_first: part.nulls_first }, position))
+    index.columns.iter().map(|part| key_part(table, index, part, columns)).collect()
+}
+
+fn key_part(
+    table: &TableDescriptor,
+    index: &IndexDescriptor,
+    part: &IndexColumn,
+    columns: &[ColumnId],
+) -> SqlResult<(KeyColumn, usize)> {
+    let found = match part.column.expression_position() {
+        Some(number) => index.expressions.get(number).map(|expression| (expression.ty(), columns.len() + number)),
+        None => table.column(part.column).map(|column| column.ty).zip(columns.iter().position(|id| *id == part.column)),
     };
-    index.columns.iter().map(resolve).collect::<Option<_>>().ok_or_else(|| not_stored(table))
+    let (ty, position) = found.ok_or_else(|| not_stored(table))?;
+    let ty = part.collation.map_or(ty, |oid| ty.with_collation(Collation::from_oid(oid)));
+    Ok((KeyColumn { ty, descending: part.descending, nulls_first: part.nulls_first }, position))
 }
 
 /// What a key consists of. An inverted index has one term, and an exclusion constraint has its `=` parts first.

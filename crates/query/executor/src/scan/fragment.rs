@@ -85,7 +85,7 @@ pub async fn plan_fragment(
     let is_plain = ctx.is_large(node)
         && matches!(node.ranges, KeyRanges::All | KeyRanges::Some(_))
         && SkipScan::range_of(node).is_none()
-        && !(node.ordered && node.shards_read().is_some());
+        && !(node.ordered && node.reads_several_shards());
     if !is_plain {
         return Ok(None);
     }

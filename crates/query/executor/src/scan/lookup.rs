@@ -4,7 +4,9 @@
 
 use std::collections::VecDeque;
 
+use bytes::Bytes;
 use keyspace::Key;
+use smallvec::SmallVec;
 use sqlstate::SqlResult;
 use txn::LockSpec;
 
@@ -36,6 +38,21 @@ pub(super) fn look_up(
     mut key: Key,
 ) -> SqlResult<Lookup> {
     let (txn, snapshot, reader) = (ctx.txn(), ctx.snapshot(), request.reader);
+    if let Some(guess) = reader.guess_rows::<SmallVec<[Key; 1]>>(ctx, [&key]).and_then(|mut keys| keys.pop()) {
+        let early_lock = request.lock_of_guess();
+        match txn.reads().get_now(snapshot, &guess, early_lock).transpose()? {
+            None => {
+                ctx.count_reads(request.node, 1, 0);
+                return Ok(Lookup::Interrupted(Progress::Unread(key)));
+            }
+            Some(Some(value)) => {
+                ctx.count_reads(request.node, 1, 1);
+                return complete(ctx, request, filter, [(guess, value)], early_lock);
+            }
+            Some(None) => {}
+        }
+    }
+    ctx.shared.last_tenant.note(reader.index(), &key);
     let early_lock = request.lock_spec(false);
     let found = txn.reads().get_now(snapshot, &key, early_lock).transpose()?;
     ctx.count_reads(request.node, 1, u64::from(matches!(found, Some(Some(_)))));
@@ -46,12 +63,25 @@ pub(super) fn look_up(
     };
     if !reader.is_covering() {
         key = reader.locator()?.row_key(&key, &value)?;
+        reader.note_row(ctx, &key);
         value = match txn.reads().get_now(snapshot, &key, None) {
             None => return Ok(Lookup::Interrupted(Progress::Unfetched(key))),
             Some(row) => row?.ok_or_else(|| missing_row(&key))?,
         };
     }
-    let entries = [(key, value)];
+    complete(ctx, request, filter, [(key, value)], early_lock)
+}
+
+/// Decodes, filters and locks an entry that has all columns. `early_lock` was taken when it was read.
+#[inline]
+fn complete(
+    ctx: &Context,
+    request: &Request<'_>,
+    filter: Option<&mut Predicate>,
+    entries: [(Key, Bytes); 1],
+    early_lock: Option<LockSpec>,
+) -> SqlResult<Lookup> {
+    let (txn, snapshot, reader) = (ctx.txn(), ctx.snapshot(), request.reader);
     let interrupted = || {
         let page = Page { entries: entries.to_vec(), is_pushed: false, is_locked: early_lock.is_some() };
         Ok(Lookup::Interrupted(Progress::Fetched(page)))

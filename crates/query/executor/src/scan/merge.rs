@@ -1,4 +1,4 @@
-//! Reads a hash-sharded index in key order, by merging its shards.
+//! Reads an index in key order, by merging its hash shards or its buckets.
 //!
 //! An entry can be returned once no unread entry of another shard can precede it. So each unfinished shard keeps some
 //! entries buffered, and everything up to the smallest of their last entries is returned. Shards whose buffers run low
@@ -20,6 +20,10 @@ use sqlstate::SqlResult;
 /// The rows that are read ahead, in all shards together.
 const ROWS_AHEAD: u64 = 16_384;
 
+/// If the consumer may stop early, the first pages together have this many entries for each row that it wants. Each later page is
+/// larger by the same factor.
+const GROWTH: u64 = 4;
+
 /// A shard with fewer buffered entries is read whenever another one has to be.
 const ROWS_LOW: usize = 128;
 
@@ -27,7 +31,9 @@ pub(super) struct Merge {
     shards: Vec<Shard>,
     /// The options of each request, without the span.
     pages: ScanSpec,
-    /// The most rows that the consumer reads.
+    /// The size to which the pages grow.
+    page_rows_max: u64,
+    /// The most rows that the consumer still reads.
     rows_wanted: Option<usize>,
     held: Reservation,
 }
@@ -49,16 +55,19 @@ impl Merge {
         let reverse = request.node.reverse;
         let shard = |spans| Shard { left: in_order(spans, reverse), scan: None, entries: VecDeque::new() };
         let shards: Vec<Shard> = index.by_shard(spans).into_iter().map(shard).collect();
-        let rows_each = ROWS_AHEAD / (shards.len() as u64).max(1);
+        let count = (shards.len() as u64).max(1);
+        let page_rows_max = (ROWS_AHEAD / count).clamp(1, if wanted > 0 { wanted } else { u64::MAX });
+        let first_rows =
+            request.rows_wanted().map_or(u64::MAX, |rows| (rows as u64).saturating_mul(GROWTH) / count + 1);
         let pages = ScanSpec {
             reverse,
-            rows_max: if wanted > 0 { wanted.min(rows_each) } else { rows_each },
+            rows_max: first_rows.min(page_rows_max),
             program,
             // Rows are read ahead, so they are locked only when they are returned.
             ..ScanSpec::new(ctx.snapshot(), Span::default())
         };
         let rows_wanted = usize::try_from(wanted).ok().filter(|wanted| *wanted > 0);
-        Merge { shards, pages, rows_wanted, held: ctx.reservation() }
+        Merge { shards, pages, page_rows_max, rows_wanted, held: ctx.reservation() }
     }
 
     /// Entries, at least one; `None` at the end.
@@ -69,15 +78,17 @@ impl Merge {
                 reads.push(shard.read_page(ctx, &self.pages));
             }
             ctx.txn().reads().together(reads).await.into_iter().collect::<SqlResult<()>>()?;
+            self.pages.rows_max = self.pages.rows_max.saturating_mul(GROWTH).min(self.page_rows_max);
         }
         self.held.clear();
         self.held.grow(self.shards.iter().map(Shard::bytes).sum())?;
         let mut entries = self.take(index);
-        if let Some(wanted) = self.rows_wanted
-            && entries.len() >= wanted
-        {
-            entries.truncate(wanted);
-            self.shards.clear();
+        if let Some(wanted) = &mut self.rows_wanted {
+            entries.truncate(*wanted);
+            *wanted -= entries.len();
+            if *wanted == 0 {
+                self.shards.clear();
+            }
         }
         let is_pushed = self.pages.program.is_some();
         Ok((!entries.is_empty()).then_some(Page { entries, is_pushed, is_locked: false }))

@@ -65,6 +65,31 @@ impl Reader {
         &self.format.indexes[self.index]
     }
 
+    /// The keys of the rows of these entries, if they are those of the transaction's [last tenant](crate::LastTenant). `None` if
+    /// there is no guess, or if the scan needs no rows.
+    #[inline]
+    pub fn guess_rows<'e, Keys: FromIterator<Key>>(
+        &self,
+        ctx: &Context,
+        entries: impl IntoIterator<Item = &'e Key>,
+    ) -> Option<Keys> {
+        if !self.may_guess() {
+            return None;
+        }
+        ctx.shared.last_tenant.row_keys(ctx.fast_paths(), (&self.format, self.index()), entries)
+    }
+
+    #[inline]
+    pub fn may_guess(&self) -> bool {
+        self.index().locates_rows() && !self.is_covering()
+    }
+
+    /// Tells the transaction whose tenant the row with this key is.
+    #[inline]
+    pub(super) fn note_row(&self, ctx: &Context, key: &Key) {
+        ctx.shared.last_tenant.note(self.format.primary(), key);
+    }
+
     /// The bytes of the large values that an entry refers to and the scan reads.
     #[inline]
     pub fn large_bytes(&self, entry: &[u8]) -> usize {
@@ -152,6 +177,17 @@ impl Reader {
         if !self.is_covering() {
             entries = self.fetch(ctx, self.primary_keys(&entries)?).await?;
         }
+        self.fetched_rows(ctx, entries, with_primary_keys, wanted).await
+    }
+
+    /// [`Reader::rows`] of entries that have all columns: those of a covering index, or else of the primary one.
+    pub async fn fetched_rows(
+        &self,
+        ctx: &Context,
+        entries: Vec<(Key, Bytes)>,
+        with_primary_keys: bool,
+        wanted: Wanted<'_>,
+    ) -> SqlResult<Vec<KeyedRow>> {
         let mut rows = self.stored_rows(ctx, entries, with_primary_keys).await?;
         self.load(ctx, &mut rows, wanted).await?;
         Ok(rows)
@@ -223,6 +259,9 @@ impl Reader {
 
     /// The entries of the primary index to which those of another index point.
     pub(super) async fn fetch(&self, ctx: &Context, keys: Vec<Key>) -> SqlResult<Vec<(Key, Bytes)>> {
+        if let Some(key) = keys.first() {
+            self.note_row(ctx, key);
+        }
         let values = ctx.txn().reads().get(ctx.snapshot(), &keys, None).await?;
         let mut entries = Vec::with_capacity(keys.len());
         for (key, value) in keys.into_iter().zip(values) {

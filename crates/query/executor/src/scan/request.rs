@@ -39,6 +39,12 @@ impl Request<'_> {
         (all_wanted && self.reader.index().is_primary()).then_some(LockSpec { mode, wait, absent_too: false })
     }
 
+    /// The lock to take while reading rows whose keys are guessed.
+    pub fn lock_of_guess(&self) -> Option<LockSpec> {
+        let (mode, wait) = self.lock.filter(|_| self.node.filter.is_none())?;
+        Some(LockSpec { mode, wait, absent_too: false })
+    }
+
     /// The most rows to fetch; 0 for no limit. If the gateway filters, the number of rows needed is unknown.
     pub fn rows_max(&self, is_pushed: bool) -> u64 {
         let all_wanted = is_pushed || self.node.filter.is_none();

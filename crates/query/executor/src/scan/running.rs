@@ -11,7 +11,7 @@ use super::reader::Reader;
 use super::request::{Page, Request};
 use super::source::Source;
 use crate::intake::Intake;
-use crate::{Batch, Context};
+use crate::{BATCH_ROWS, Batch, Context};
 
 /// The most rows for which space is reserved on the strength of an estimate.
 const RESERVED_ROWS_MAX: usize = 128;
@@ -29,6 +29,8 @@ pub(super) struct Running {
     pub pending: Option<Box<PendingRows>>,
     /// An entry could not be decoded in place. Others are likely to have large values too.
     has_refused_entry: bool,
+    /// A row was not where it was guessed to be, or there is no guess.
+    has_missed: bool,
 }
 
 /// Consecutive rows of a scan, at least one.
@@ -41,7 +43,17 @@ pub(super) enum Found {
 impl Running {
     pub fn new(source: Source, limit: Option<u64>) -> Running {
         let (fetched, unfetched, intake, pending) = Default::default();
-        Running { source, limit, fetched, unfetched, due: None, intake, pending, has_refused_entry: false }
+        Running {
+            source,
+            limit,
+            fetched,
+            unfetched,
+            due: None,
+            intake,
+            pending,
+            has_refused_entry: false,
+            has_missed: false,
+        }
     }
 
     /// Whether the end is known without a further request.
@@ -53,6 +65,9 @@ impl Running {
     pub async fn next(&mut self, ctx: &Context, request: &Request<'_>) -> SqlResult<Option<Found>> {
         loop {
             ctx.yield_if_due().await?;
+            if self.fetched.is_none() && self.unfetched.is_empty() && !self.has_missed && request.reader.may_guess() {
+                self.fetched = Box::pin(self.read_by_guess(ctx, request)).await?;
+            }
             if self.fetched.is_none() && self.unfetched.is_empty() {
                 match self.read_in_place(ctx, request)? {
                     Some(rows) if !rows.is_empty() => return Ok(Some(Found::Rows(rows))),
@@ -75,6 +90,23 @@ impl Running {
                 return Ok(Some(Found::Entries(Page { entries, is_pushed: false, is_locked: false })));
             }
         }
+    }
+
+    /// Reads the rows of the next single keys where they are guessed to be. It returns those before the first that is not there.
+    async fn read_by_guess(&mut self, ctx: &Context, request: &Request<'_>) -> SqlResult<Option<Page>> {
+        let Source::Points(keys) = &mut self.source else { return Ok(None) };
+        let guess = request.reader.guess_rows::<Vec<Key>>(ctx, keys.iter().take(BATCH_ROWS));
+        let (row_keys, lock) = (guess.unwrap_or_default(), request.lock_of_guess());
+        self.has_missed = row_keys.is_empty();
+        if self.has_missed {
+            return Ok(None);
+        }
+        let values = ctx.txn().reads().get(ctx.snapshot(), &row_keys, lock).await?;
+        self.has_missed = values.iter().any(Option::is_none);
+        let entries: Vec<_> = row_keys.into_iter().zip(values).map_while(|(key, value)| Some((key, value?))).collect();
+        keys.drain(..entries.len());
+        ctx.count_reads(request.node, 0, entries.len() as u64);
+        Ok((!entries.is_empty()).then_some(Page { entries, is_pushed: false, is_locked: lock.is_some() }))
     }
 
     /// The first [`Found::Rows`] of a scan, if they need no wait.
@@ -152,6 +184,7 @@ impl Running {
         }
         let (decoder, count) = (request.reader.decoder()?, self.count_due_keys(request));
         let (keys, mut values) = (&self.unfetched[..count], Vec::new());
+        request.reader.note_row(ctx, &keys[0]);
         let (mut rows, mut is_refused) = (0, false);
         let is_read = ctx.txn().reads().visit_rows(ctx.snapshot(), keys, &mut |position, value| {
             if rows == 0 {

@@ -39,7 +39,7 @@ impl SkipLockedScan {
         demand: &Demand,
     ) -> SqlResult<Option<SkipLockedScan>> {
         let mut reader = Reader::new(ctx, &node)?;
-        if !reader.index().is_primary() || node.shards_read().is_some() {
+        if !reader.index().is_primary() || node.reads_several_shards() {
             return Ok(None);
         }
         if let Some(filter) = &node.filter {

@@ -47,7 +47,7 @@ impl Source {
             let nearest = Box::pin(Nearest::open(ctx, node, term)).await?;
             return Ok(Source::Nearest(Box::new(nearest)));
         }
-        let may_skip = matches!(targets, Targets::Spans(_)) && node.shards_read().is_none();
+        let may_skip = matches!(targets, Targets::Spans(_)) && !node.reads_several_shards();
         let skip = match SkipScan::range_of(node).filter(|_| may_skip) {
             Some(range) => Box::pin(SkipScan::open(ctx, reader.index(), range, node.reverse)).await?.map(Box::new),
             None => None,
@@ -60,7 +60,8 @@ impl Source {
         let Request { node, reader, .. } = *request;
         let spans = match targets {
             Targets::Points(keys) => return Source::Points(in_order(keys, node.reverse)),
-            Targets::Spans(spans) if node.shards_read().is_some() => {
+            // The few shards of a hash-sharded index are always read at once. Buckets are merged only for their order.
+            Targets::Spans(spans) if node.reads_several_shards() && (node.ordered || !reader.index().has_buckets()) => {
                 return Source::Shards(Box::new(Merge::new(ctx, request, &spans)));
             }
             Targets::Spans(spans) => spans,

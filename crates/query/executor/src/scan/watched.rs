@@ -50,7 +50,7 @@ impl WatchedScan {
 
     /// Whether a second read of the scan is sure to have the order of the first.
     pub fn suits(node: &plan::Scan) -> bool {
-        node.shards_read().is_none() && SkipScan::range_of(node).is_none()
+        !node.reads_several_shards() && SkipScan::range_of(node).is_none()
     }
 
     pub fn new(scan: Scan) -> WatchedScan {

@@ -8,7 +8,7 @@ use planner::plan::{KeyRanges, Scan};
 use sqlstate::SqlResult;
 use types::Datum;
 
-use super::{Entries, Targets, inverted, targets};
+use super::{Entries, Targets, Versions, inverted, targets};
 use crate::Context;
 use crate::row_format::{TableFormat, missing_index};
 
@@ -59,7 +59,7 @@ async fn row_keys(
     }
     let index = table.index(scan.index).ok_or_else(missing_index)?;
     let (locator, mut keys) = (table.locator(index)?, Vec::new());
-    let mut entries = Entries::new(targets(ctx, index, &scan.ranges, &[]).await?, false);
+    let mut entries = Entries::new(targets(ctx, index, &scan.ranges, Versions::OfSnapshot).await?, false);
     while let Some(page) = entries.next(ctx).await? {
         if held.grow(page.iter().map(|(key, _)| size_of::<Key>() + key.len()).sum()).is_err() {
             return Ok(None);

@@ -2,13 +2,14 @@
 
 use functions::Expr;
 use keyspace::Span;
+use planner::plan::index::Shards;
 use planner::plan::{KeyBound, KeyRange, KeyRanges, Scan};
 use sqlstate::SqlResult;
 use types::{Datum, Row};
 
-use super::Targets;
 use super::interval::Interval;
 use super::point::{has_one_time_terms, pure_value, push_values};
+use super::{Targets, home_bucket};
 use crate::row_format::IndexFormat;
 use crate::{Context, PlanRef, may_wait};
 
@@ -16,6 +17,7 @@ use crate::{Context, PlanRef, may_wait};
 pub struct RangeKey {
     range: PlanRef<KeyRange>,
     parts: Vec<PlanRef<Expr>>,
+    home: Option<PlanRef<Expr>>,
     values: Row,
 }
 
@@ -29,12 +31,19 @@ impl RangeKey {
         })?;
         let is_whole = range.equal.len() >= index.key.len() && (index.unique || !range.bounds.is_empty());
         let has_pure_bounds = range.bounds.iter().all(|bound| limit_of(bound).is_some_and(|value| !may_wait(value)));
-        if is_whole || !has_pure_bounds || index.is_sharded() || has_one_time_terms(scan) {
+        let home = range.try_map(|range| range.home.as_ref());
+        let has_one_span = !index.is_hash_sharded() && scan.shards() == Shards::One;
+        if is_whole
+            || !has_pure_bounds
+            || !has_one_span
+            || home.as_deref().is_some_and(may_wait)
+            || has_one_time_terms(scan)
+        {
             return None;
         }
         let equal = range.map(|range| &range.equal[..]);
         let parts = equal.each().map(|part| part.try_map(pure_value)).collect::<Option<_>>()?;
-        Some(RangeKey { range, parts, values: Row::new() })
+        Some(RangeKey { range, parts, home, values: Row::new() })
     }
 
     /// The targets for the row `outer`: one span, or no key.
@@ -62,7 +71,13 @@ impl RangeKey {
         if self.values.len() < self.parts.len() {
             return Ok(None);
         }
-        let prefix = index.prefixes_of(&self.values)?.swap_remove(0);
+        let prefix = match &self.home {
+            None => index.prefixes_of(&self.values)?.swap_remove(0),
+            Some(home) => match home_bucket(index, home.eval(outer, &eval)?, home.ty(), &eval) {
+                Some(bucket) => index.prefix_in(bucket, &self.values)?,
+                None => return Ok(None),
+            },
+        };
         Ok(Some(match bounded {
             Some((column, _)) => interval.span(prefix, column)?,
             None => Span::prefix(prefix.into()),

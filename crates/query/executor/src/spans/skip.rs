@@ -21,7 +21,7 @@ use txn::ScanSpec;
 use types::Datum;
 use types::keys::{self, KeyColumn};
 
-use super::{Targets, combinations, range_targets};
+use super::{Targets, Versions, combinations, range_targets};
 use crate::Context;
 use crate::row_format::{IndexFormat, malformed};
 use crate::speculation::WIDTH_MAX;
@@ -50,7 +50,7 @@ fn is_skipped(part: &KeyMatch) -> bool {
 /// The range up to its first skipped part, if it has one.
 pub(super) fn leading_parts(range: &KeyRange) -> Option<KeyRange> {
     let first = range.equal.iter().position(is_skipped)?;
-    Some(KeyRange { equal: range.equal[..first].to_vec(), bounds: Vec::new() })
+    Some(KeyRange { equal: range.equal[..first].to_vec(), ..KeyRange::default() })
 }
 
 impl SkipScan {
@@ -77,7 +77,7 @@ impl SkipScan {
         }
         let mut of_nulls = [range.clone()];
         of_nulls[0].equal[..=last].fill(KeyMatch::Null);
-        let mut pattern = match range_targets(ctx, index, &of_nulls, &[]).await? {
+        let mut pattern = match range_targets(ctx, index, &of_nulls, &[], Versions::OfSnapshot).await? {
             Targets::Spans(spans) => spans,
             Targets::Points(keys) => keys.into_iter().map(Span::point).collect(),
         };

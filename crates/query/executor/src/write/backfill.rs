@@ -8,6 +8,7 @@ use sqlstate::SqlResult;
 use txn::{LockMode, ScanSpec};
 use types::Row;
 
+use super::directory::add_pointers;
 use super::encoded::{Encoded, EncodedEntry};
 use super::exclusion::{ExclusionRead, check_exclusion};
 use super::latest::{self, CLAIM, row_lock};
@@ -90,6 +91,11 @@ pub(super) async fn add_to_index(
             && ctx.txn().writes().may_insert_unlocked(&keys).await?;
     if !are_free {
         check_unique(ctx, index, &bytes, &claims).await?;
+    }
+    if index.format().has_directory() {
+        let pointers = entries.iter().filter_map(|(_, row)| index.format().pointers_to(row).transpose());
+        let pointers = pointers.collect::<SqlResult<_>>()?;
+        add_pointers(ctx, ctx.snapshot(), pointers).await?;
     }
     ctx.txn().writes().put_batch(ctx.snapshot(), entries.iter().map(|(entry, _)| bytes.insertion(entry)))?;
     if index.exclusion.is_some() {

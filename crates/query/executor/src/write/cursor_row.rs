@@ -45,7 +45,9 @@ async fn exists_unchanged(txn: &Transaction, key: &Key, snapshot: Snapshot) -> T
 
 /// The key in the table or in its partition. `None` for a hidden row id, which is never reused.
 fn stored_key(ctx: &Context, table: &Table, values: &[Datum]) -> SqlResult<Option<Key>> {
-    let Some(primary) = table.primary().filter(|index| index.primary) else { return Ok(None) };
+    let Some(primary) = table.primary().filter(|index| index.primary || index.is_home_storage()) else {
+        return Ok(None);
+    };
     // A partition may have its columns in another order.
     let values_for = |member: &Table, parts: &[IndexColumn]| -> Option<Row> {
         let value = |part: &IndexColumn| {

@@ -137,8 +137,8 @@ impl Encoding {
         for index in only_index.map_or(&plan.indexes[..], |position| &plan.indexes[position..=position]) {
             bytes.add_rows(index.format(), &rows, &mut list)?;
         }
-        if row_ids.is_some() {
-            // A hidden row id is unique by construction.
+        if row_ids.is_some() || only_index.is_none() && plan.table.has_home_storage() {
+            // A hidden row id is unique by construction, and the claim of the primary key covers the key under a home.
             list[..count].iter_mut().for_each(|entry| entry.is_unique = false);
         }
         let mut claims: Vec<Extent> = list.iter().filter(|it| it.is_unique).map(|it| it.key.clone()).collect();

@@ -22,7 +22,7 @@ impl<'t> NamedKey<'t> {
         let (storage, index) = (encoding::take_uint(&mut rest)?, encoding::take_uint(&mut rest)?);
         let table = tables.into_iter().find(|table| table.storage().is_some_and(|id| id.0 == storage))?;
         let index = table.index(IndexId(index))?;
-        if index.shards.is_some() {
+        if index.shard_count().is_some() {
             encoding::take_int(&mut rest)?;
         }
         let decode = |part: &IndexColumn| {

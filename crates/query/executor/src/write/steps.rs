@@ -38,6 +38,8 @@ pub(crate) enum WriteStep {
     ComputedEntries,
     /// Entries of secondary indexes whose keys are locked when they are claimed or freed.
     UniqueEntries,
+    /// Entries that may need a pointer in the directory of their index.
+    Directory,
     /// An exclusion constraint, or a deferrable unique constraint.
     Exclusion,
     /// The table's own foreign keys.
@@ -67,27 +69,36 @@ impl WriteSteps {
     #[inline]
     pub fn permit(self, path: FastPath, operation: &Operation) -> bool {
         use WriteStep::{
-            Bounds, Checks, ComputedEntries, Entries, Generated, IndirectReferences, NotNull, Policies, PrimaryKey,
-            Published, Referenced, References, RefusedUpdates, Returning, UniqueEntries,
+            Bounds, Checks, ComputedEntries, Directory, Entries, Generated, IndirectReferences, NotNull, Policies,
+            PrimaryKey, Published, Referenced, References, RefusedUpdates, Returning, UniqueEntries,
         };
         let storage = NotNull | PrimaryKey | Entries | RefusedUpdates;
         let references = References | IndirectReferences;
         // A path accepts the steps that it runs or leaves in place, and those that its kind of write never reaches.
         let accepted = match (path, operation) {
             (FastPath::UnreadValue, _) => {
-                storage | UniqueEntries | ComputedEntries | Generated | Checks | references | Referenced | Returning
+                storage
+                    | UniqueEntries
+                    | ComputedEntries
+                    | Directory
+                    | Generated
+                    | Checks
+                    | references
+                    | Referenced
+                    | Returning
             }
             (FastPath::DirectWrite, Operation::Insert(_) | Operation::Load) => {
                 storage | UniqueEntries | Referenced | Published
             }
             (FastPath::DirectWrite, Operation::Delete) => {
-                storage | UniqueEntries | Bounds | Generated | Checks | references
+                storage | UniqueEntries | Directory | Bounds | Generated | Checks | references
             }
             (FastPath::DirectWrite, Operation::BuildIndex(_)) => Entries | UniqueEntries,
             (FastPath::CheckAtCommit | FastPath::SharedRequest, _) => {
                 storage
                     | UniqueEntries
                     | ComputedEntries
+                    | Directory
                     | References
                     | Referenced
                     | Bounds
@@ -126,6 +137,7 @@ impl WriteSteps {
             // The binder enforces these, or makes checks of the `Modify` node from them.
             min_version: _,
             colocate_with: _,
+            tenancy: _,
             options: _,
             owner: _,
             acl: _,
@@ -217,6 +229,7 @@ impl WriteSteps {
             exclusion,
             expressions,
             predicate,
+            buckets,
             // These decide whether the index is inverted.
             method: _,
             columns: _,
@@ -248,6 +261,7 @@ impl WriteSteps {
         let is_computed = !expressions.is_empty() || predicate.is_some() || !inverted_classes(table, index).is_empty();
         WriteStep::Entries
             | WriteStep::ComputedEntries.when(is_computed)
+            | WriteStep::Directory.when(buckets.is_some_and(|buckets| buckets.has_directory))
             | WriteStep::UniqueEntries.when(*unique && !deferrable)
             | WriteStep::Exclusion.when(*unique && *deferrable || !exclusion.is_empty())
     }

@@ -17,6 +17,7 @@ use types::Row;
 
 use super::change::{Change, differ};
 use super::claims::{postpone, rules_out_requests};
+use super::directory::add_pointers;
 use super::encoded::{Encoded, EncodedEntries, EncodedEntry, Extent, trim};
 use super::foreign_key::{FEW_ROWS, expected_parents};
 use super::latest::{self, CLAIM, FEW_KEYS, row_lock};
@@ -135,6 +136,13 @@ pub(super) async fn store(
     }
     if !writes.unverified.is_empty() {
         Box::pin(writes.add_unverified(ctx, changes)).await?;
+    }
+    if let Some(row) = writes.written.iter().rfind(|write| write.index == 0) {
+        ctx.shared.last_tenant.note(changes[row.change].plan.format().primary(), writes.key(row));
+    }
+    let pointers = writes.pointers(changes)?;
+    if !pointers.is_empty() {
+        Box::pin(add_pointers(ctx, snapshot, pointers)).await?;
     }
     if writes.upgrades.is_empty() && !writes.removed.iter().chain(&writes.written).any(|write| write.is_unique) {
         return writes.buffer(ctx, snapshot, false);
@@ -301,6 +309,21 @@ impl Writes {
             && !keys().any(|key| ctx.txn().may_inherit(key))
     }
 
+    /// The starts of the pointers that the written entries need, except those that their rows had before.
+    fn pointers(&self, changes: &[Change]) -> SqlResult<Vec<Vec<u8>>> {
+        let mut starts = Vec::new();
+        for write in self.written.iter().filter(|write| changes[write.change].plan.steps.has_any(WriteStep::Directory))
+        {
+            let Change { plan, old, new, .. } = &changes[write.change];
+            let (index, Some(new)) = (&plan.indexes[write.index], new) else { continue };
+            let Some(start) = index.format().pointers_to(new)? else { continue };
+            let had_entry = index.descriptor().state == IndexState::Public && index.predicate.is_none();
+            let earlier = old.as_ref().filter(|_| had_entry).map(|old| index.format().pointers_to(old)).transpose()?;
+            starts.extend(Some(start).filter(|start| earlier.flatten().as_ref() != Some(start)));
+        }
+        Ok(starts)
+    }
+
     /// Hands the writes to the transaction.
     fn buffer(&self, ctx: &Context, snapshot: Snapshot, is_checked_at_commit: bool) -> SqlResult<()> {
         let packed = self.removed.iter().chain(&self.written).map(|write| {
@@ -436,7 +459,9 @@ impl Writes {
         let stored = sources.old_rows.get(number).and_then(Option::as_deref);
         if let Some((key, new)) = new_key.zip(change.new.as_ref()) {
             let old = change.old.as_deref().zip(stored).map(|(values, stored)| OldRow { values, stored });
-            self.written.push(write(key, Some(self.bytes.add_table_row(&sources.values, primary, old, new)?)));
+            let row = write(key, Some(self.bytes.add_table_row(&sources.values, primary, old, new)?));
+            // The claim of the primary key covers the key under a home.
+            self.written.push(Write { is_unique: is_unique && !plan.table.has_home_storage(), ..row });
         } else if let Some(stored) = stored {
             sources.values.delete_row(primary, stored)?;
         }

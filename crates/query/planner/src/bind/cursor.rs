@@ -53,10 +53,9 @@ impl TableKey {
 
 /// The positions of the primary key or of the hidden row id in a table row.
 fn key_positions(table: &Table) -> Vec<usize> {
-    let key = match table
-        .primary()
-        .filter(|index| index.primary && (index.state == IndexState::Public || table.row_id().is_none()))
-    {
+    let key = match table.primary().filter(|index| {
+        index.is_home_storage() || index.primary && (index.state == IndexState::Public || table.row_id().is_none())
+    }) {
         Some(primary) => primary.columns.iter().map(|part| part.column).collect(),
         None => Vec::from_iter(table.row_id().map(|column| column.id)),
     };

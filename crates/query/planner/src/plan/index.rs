@@ -1,16 +1,14 @@
 //! What the entries of an index hold.
 
-use super::{KeyRanges, Scan};
+use super::{KeyMatch, KeyRange, KeyRanges, Scan};
 use catalog::{ColumnId, IndexColumn, IndexDescriptor, TableDescriptor};
 
 /// The columns of an index and, where it alone does not identify a row, those of the primary key.
 pub fn key_columns<'t>(table: &'t TableDescriptor, index: &'t IndexDescriptor) -> Vec<&'t IndexColumn> {
     let mut out: Vec<&IndexColumn> = index.columns.iter().collect();
-    if let Some(primary) = table.primary() {
-        for part in &primary.columns {
-            if !out.iter().any(|known| known.column == part.column) {
-                out.push(part);
-            }
+    for part in table.entry_suffix() {
+        if !out.iter().any(|known| known.column == part.column) {
+            out.push(part);
         }
     }
     out
@@ -24,9 +22,39 @@ pub fn covers(table: &TableDescriptor, index: &IndexDescriptor, columns: &[Colum
         || columns.iter().all(|column| key.iter().any(|part| part.column == *column) || index.include.contains(column))
 }
 
-/// The number of shards to search if the first `fixed` key parts are given.
-pub fn shards_with(index: &IndexDescriptor, fixed: usize) -> u32 {
-    index.shards.filter(|_| fixed < index.columns.len()).unwrap_or(1)
+/// The hash shards or buckets in which one combination of the values of a range is searched.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Shards {
+    One,
+    /// Those that the directory of the index lists.
+    Listed,
+    All(u32),
+}
+
+impl Shards {
+    pub fn of(index: &IndexDescriptor, range: &KeyRange) -> Shards {
+        let Some(count) = index.shard_count() else { return Shards::One };
+        let is_fixed = match index.buckets {
+            Some(_) => range.home.is_some() || index.bucket_part().is_some_and(|part| part < range.equal.len()),
+            None => range.equal.len() >= index.columns.len(),
+        };
+        match range.equal.first() {
+            _ if is_fixed => Shards::One,
+            Some(KeyMatch::Value(_) | KeyMatch::OneOf(_) | KeyMatch::AnyOf(_)) if index.has_directory() => {
+                Shards::Listed
+            }
+            _ => Shards::All(count),
+        }
+    }
+
+    /// An estimate of the positions at which reading starts. A value mostly has one listed bucket, besides its own.
+    pub fn seeks(self) -> u32 {
+        match self {
+            Shards::One => 1,
+            Shards::Listed => 3,
+            Shards::All(count) => count,
+        }
+    }
 }
 
 impl Scan {
@@ -36,21 +64,31 @@ impl Scan {
         if self.lock.is_none() && !is_bounded { self.rows_read.ceil() as usize } else { 0 }
     }
 
-    /// The number of shards in which each range is searched, if there are several.
-    pub fn shards_read(&self) -> Option<u32> {
-        let index = self.table.index(self.index)?;
-        let shards = match &self.ranges {
-            KeyRanges::All if self.ordered => shards_with(index, 0),
-            KeyRanges::Some(ranges) => ranges.iter().map(|range| shards_with(index, range.equal.len())).max()?,
+    /// The shards in which its widest range is searched.
+    pub fn shards(&self) -> Shards {
+        let Some(index) = self.table.index(self.index) else { return Shards::One };
+        match &self.ranges {
+            KeyRanges::All if self.ordered => index.shard_count().map_or(Shards::One, Shards::All),
+            KeyRanges::Some(ranges) => ranges.iter().map(|range| Shards::of(index, range)).max().unwrap_or(Shards::One),
             // Where the order does not matter, the whole index is one span.
             KeyRanges::All
             | KeyRanges::Union(_)
             | KeyRanges::Intersection(_)
             | KeyRanges::Inverted(_)
             | KeyRanges::Nearest(_)
-            | KeyRanges::Ctids(_) => 1,
+            | KeyRanges::Ctids(_) => Shards::One,
+        }
+    }
+
+    /// Whether its spans may be in several shards, so that their order is not that of the index.
+    pub fn reads_several_shards(&self) -> bool {
+        let is_list = |part: &KeyMatch| matches!(part, KeyMatch::OneOf(_) | KeyMatch::AnyOf(_));
+        let has_several_keys = match &self.ranges {
+            KeyRanges::Some(ranges) => ranges.len() > 1 || ranges.iter().flat_map(|range| &range.equal).any(is_list),
+            _ => false,
         };
-        Some(shards).filter(|shards| *shards > 1)
+        let is_sharded = self.table.index(self.index).is_some_and(|index| index.shard_count().is_some());
+        is_sharded && (self.shards() != Shards::One || self.ordered && has_several_keys)
     }
 
     /// Whether the entries of the index have all columns of the scan.

@@ -106,6 +106,9 @@ pub struct KeyRange {
     pub equal: Vec<KeyMatch>,
     /// All of them hold. Each excludes NULL.
     pub bounds: Vec<KeyBound>,
+    /// A value that the column of the index's [buckets](catalog::Buckets) must equal, if `equal` does not fix that column. It
+    /// selects one bucket, and the filter tests the condition.
+    pub home: Option<Expr>,
 }
 
 #[derive(Clone, Debug)]

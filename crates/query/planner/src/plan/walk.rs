@@ -96,6 +96,7 @@ macro_rules! range_exprs {
                             KeyBound::NotNull => {}
                         }
                     }
+                    each!($visit: &$($m)? range.home);
                 }
             }
             KeyRanges::Union(scans) | KeyRanges::Intersection(scans) => {

@@ -58,8 +58,8 @@ impl Functions {
 /// The sequence of a `nextval` call, if it is the same for every row.
 fn sequence_of(call: &Expr, ctx: &EvalContext<'_>) -> Option<Oid> {
     let Expr::Call { function, args, .. } = call else { return None };
-    let [arg] = &args[..] else { return None };
-    if !StoredExpr::is_nextval(*function) || !is_row_free(arg) || is_volatile(arg) {
+    let (arg, is_in_bucket) = (args.first()?, *function == StoredExpr::NEXTVAL_IN_BUCKET);
+    if !StoredExpr::is_nextval(*function) && !is_in_bucket || !is_row_free(arg) || is_volatile(arg) {
         return None;
     }
     match arg.eval(&[], ctx) {

@@ -8,12 +8,13 @@ use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use keyspace::Key;
 use planner::plan::Scan;
+use planner::plan::index::Shards;
 use sqlstate::{SqlError, SqlResult};
 
 use crate::scan::{KeyedRow, Reader};
 use crate::spans::{Entries, PointKey, RangeKey, Targets, scan_targets};
-use crate::speculation::run_ahead;
-use crate::{Batch, Context, PlanRef};
+use crate::speculation::{WIDTH_MAX, run_ahead};
+use crate::{Batch, Context, PlanRef, may_wait};
 
 /// About so many bytes of large values are loaded for the entries of one request.
 const LARGE_BYTES_MAX: usize = 16 << 20;
@@ -41,6 +42,8 @@ pub struct Lookups {
     quota: Quota,
     /// Some of the pending lookups have the same entries.
     has_copies: bool,
+    /// A row was not where it was guessed to be.
+    has_missed: bool,
 }
 
 /// How many table rows to fetch next.
@@ -107,12 +110,14 @@ impl Lookups {
             pending: VecDeque::new(),
             quota: Quota::InAll(0),
             has_copies: false,
+            has_missed: false,
         })
     }
 
     /// See [`Operator::reset`](crate::Operator::reset).
     pub fn reset(&mut self) {
         (self.pending, self.quota, self.has_copies) = (VecDeque::new(), Quota::InAll(0), false);
+        self.has_missed = false;
     }
 
     /// Begins the lookups for at least one row of `outer`, from `first` on.
@@ -130,8 +135,13 @@ impl Lookups {
         let (mut points, mut targets, mut key_bytes) = (Vec::new(), 0, 0);
         let is_prepared =
             (self.point.is_some() || self.range.is_some()) && ctx.fast_paths().take(FastPath::PreparedKey);
-        self.pending.reserve(outer.len() - first);
-        for at in first..outer.len() {
+        let mut listed = match self.reads_directory() {
+            true => Box::pin(self.listed_targets(ctx, outer, first)).await.into_iter(),
+            false => Default::default(),
+        };
+        let end = if listed.len() > 0 { first + listed.len() } else { outer.len() };
+        self.pending.reserve(end - first);
+        for at in first..end {
             let mut matches = Matches::default();
             let (index, row) = (self.reader.index(), outer.row(at));
             let found = match (is_prepared, &mut self.point, &mut self.range) {
@@ -139,7 +149,10 @@ impl Lookups {
                     point.evaluate(ctx, index, row).map(|key| Targets::Points(Vec::from_iter(key)))
                 }
                 (true, _, Some(range)) => range.evaluate(ctx, index, row),
-                _ => scan_targets(ctx, &self.scan, index, row).await,
+                _ => match listed.next() {
+                    Some(found) => found,
+                    None => scan_targets(ctx, &self.scan, index, row).await,
+                },
             };
             key_bytes += found.as_ref().map_or(0, Targets::key_bytes);
             match found {
@@ -165,6 +178,24 @@ impl Lookups {
         let rows = if points.is_empty() { 0 } else { self.read_points(ctx, points).await? };
         ctx.count_reads(&self.scan, self.pending.len() as u64, rows);
         Ok(())
+    }
+
+    /// Whether each lookup first reads the directory of the index, and may do so beside the others.
+    fn reads_directory(&self) -> bool {
+        let mut may_run_ahead = self.scan.shards() == Shards::Listed;
+        if may_run_ahead {
+            self.scan.ranges.exprs(&mut |expr| may_run_ahead &= !may_wait(expr));
+        }
+        may_run_ahead && !self.scan.filter.as_ref().is_some_and(may_wait)
+    }
+
+    /// The targets of at least one row of `outer`, from `first` on. Their reads of the directory share requests.
+    async fn listed_targets(&self, ctx: &Context, outer: &Batch, first: usize) -> Vec<SqlResult<Targets>> {
+        let mut reads = Vec::new();
+        for at in (first..outer.len()).take(WIDTH_MAX) {
+            reads.push(scan_targets(ctx, &self.scan, self.reader.index(), outer.row(at)));
+        }
+        run_ahead(ctx, reads).await
     }
 
     /// Continues the first lookup, and others in the same requests.
@@ -263,6 +294,17 @@ impl Lookups {
         let mut keys: Vec<Key> = points.iter().map(|(_, key)| key.clone()).collect();
         keys.sort_unstable();
         keys.dedup();
+        if let Some(row_keys) = (!self.has_missed).then(|| self.reader.guess_rows::<Vec<Key>>(ctx, &keys)).flatten() {
+            let values = ctx.txn().reads().get(ctx.snapshot(), &row_keys, None).await?;
+            let row = |key: &Key| {
+                let position = keys.binary_search(key).ok()?;
+                Some((row_keys[position].clone(), values[position].clone()?))
+            };
+            match points.iter().map(|(_, key)| row(key)).collect() {
+                Some(rows) => return Box::pin(self.add_guessed(ctx, rows, &points)).await,
+                None => self.has_missed = true,
+            }
+        }
         let values = ctx.txn().reads().get(ctx.snapshot(), &keys, None).await?;
         let (mut entries, mut owners) = (Vec::new(), Vec::new());
         for (at, key) in points {
@@ -272,6 +314,14 @@ impl Lookups {
             }
         }
         self.fetch(ctx, entries, owners).await
+    }
+
+    /// `rows` has an entry of the primary index for each of the `points`.
+    async fn add_guessed(&mut self, ctx: &Context, rows: Vec<(Key, Bytes)>, points: &[(usize, Key)]) -> SqlResult<u64> {
+        let (reader, scan) = (&self.reader, &*self.scan);
+        let rows = reader.fetched_rows(ctx, rows, true, &|position| !reader.is_late(ctx, scan, position)).await?;
+        points.iter().zip(rows).for_each(|((at, _), row)| self.pending[*at].rows.push(row));
+        Ok(points.len() as u64)
     }
 
     async fn fetch(&mut self, ctx: &Context, entries: Vec<(Key, Bytes)>, owners: Vec<usize>) -> SqlResult<u64> {

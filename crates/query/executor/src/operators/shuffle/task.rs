@@ -105,6 +105,7 @@ async fn context(
         discards_errors: false,
         is_schema_change: false,
         row_ids: Arc::default(),
+        last_tenant: Arc::default(),
         has_met_large_values: false.into(),
         deferred: None,
         formats: Arc::default(),

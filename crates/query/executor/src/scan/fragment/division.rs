@@ -1,4 +1,4 @@
-//! Divides a large scan into parts, at values from the statistics of the index's first column.
+//! Divides a large scan into parts, at values from the statistics of the index's first column, or between its buckets.
 //!
 //! The split keys depend only on the statistics. All scans of an index therefore cut it at the same keys, and find the blocks
 //! that the others have left in the column cache.
@@ -37,11 +37,13 @@ pub fn parts(
 fn split_keys(fast_paths: &FastPaths, node: &Scan, index: &IndexFormat) -> Option<Vec<Key>> {
     let rows_min = fast_paths.threshold(FastPath::ParallelScan)? as f64;
     let statistics = node.statistics.as_ref().filter(|_| node.rows_read >= rows_min)?;
-    let column = node.table.column(node.table.index(node.index)?.columns.first()?.column)?;
-    let of_column = statistics.column(column)?;
-    let values = of_column.histogram.iter().chain(of_column.common.iter().map(|(value, _)| value));
-    let mut keys: Vec<Key> =
-        values.flat_map(|value| index.split_keys(std::slice::from_ref(value)).unwrap_or_default()).collect();
+    let mut keys: Vec<Key> = if index.has_buckets() {
+        index.shard_prefixes().map(Key::from).collect()
+    } else {
+        let of_column = statistics.column(node.table.column(node.table.index(node.index)?.columns.first()?.column)?)?;
+        let values = of_column.histogram.iter().chain(of_column.common.iter().map(|(value, _)| value));
+        values.flat_map(|value| index.split_keys(std::slice::from_ref(value)).unwrap_or_default()).collect()
+    };
     keys.sort_unstable();
     let piece_rows = (statistics.rows / PIECES_MIN).clamp(rows_min / 2.0, PIECE_ROWS_MAX);
     let step = ((keys.len() as f64 * piece_rows / statistics.rows) as usize).max(1);

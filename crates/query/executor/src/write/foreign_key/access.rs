@@ -11,6 +11,7 @@ use keyspace::Span;
 use planner::optimise::implies;
 use planner::plan::Scan;
 use sqlstate::SqlResult;
+use txn::ScanSpec;
 use types::keys::KeyColumn;
 use types::{KeyFidelity, Row, SqlType, operators};
 
@@ -18,7 +19,7 @@ use super::key::equal_value;
 use crate::Context;
 use crate::row_format::IndexFormat;
 use crate::scan::Reader;
-use crate::spans::disjoint;
+use crate::spans::{disjoint, listed_buckets};
 use crate::write::plan::ForeignKey;
 
 /// Without statistics, the first column of a key is assumed to have this many values, and each later one a multiple.
@@ -74,16 +75,27 @@ impl<'k> ChildAccess<'k> {
         self.prefix.iter().map(|at| known(*at).unwrap_or(ASSUMED_VALUES * (at + 1) as f64)).product()
     }
 
-    /// Disjoint spans for distinct parent keys. Those of an exact search are in the order of the parents.
-    pub fn spans(&self, ctx: &Context, parent_keys: &[&Row]) -> SqlResult<Vec<Span>> {
-        if self.prefix.is_empty() {
-            return Ok(vec![self.index().span()]);
-        }
-        let (key, mut spans) = (self.key, Vec::new());
-        for values in parent_keys {
+    /// The leading key values of the children of each parent key that can have some. `None` for the whole table.
+    pub fn leading_values(&self, ctx: &Context, parent_keys: &[&Row]) -> Option<Vec<Row>> {
+        let key = self.key;
+        let leading = |values: &&Row| {
             let child_value = |at: &usize| equal_value(ctx, &values[*at], key.parent.types[*at], key.child.types[*at]);
-            let Some(leading) = self.prefix.iter().map(child_value).collect::<Option<Row>>() else { continue };
-            spans.extend(self.index().prefixes_of(&leading)?.into_iter().map(|prefix| Span::prefix(prefix.into())));
+            self.prefix.iter().map(child_value).collect::<Option<Row>>()
+        };
+        (!self.prefix.is_empty()).then(|| parent_keys.iter().filter_map(leading).collect())
+    }
+
+    /// Disjoint spans for [`ChildAccess::leading_values`]. Those of an exact search are in the order of the parents. `spec` is that
+    /// of the search.
+    pub async fn spans(&self, ctx: &Context, keys: Option<Vec<Row>>, spec: ScanSpec) -> SqlResult<Vec<Span>> {
+        let (index, Some(keys)) = (self.index(), keys) else { return Ok(vec![self.index().span()]) };
+        let (listed, mut spans) = (listed_buckets(ctx, index, &keys, spec).await?, Vec::new());
+        for (number, leading) in keys.iter().enumerate() {
+            let prefixes = match listed.get(number) {
+                Some(buckets) => buckets.iter().map(|bucket| index.prefix_in(*bucket, leading)).collect(),
+                None => index.prefixes_of(leading),
+            };
+            spans.extend(prefixes?.into_iter().map(|prefix| Span::prefix(prefix.into())));
         }
         if !self.is_exact() {
             return Ok(disjoint(spans));

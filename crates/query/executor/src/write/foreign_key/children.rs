@@ -173,16 +173,13 @@ impl<'k> Children<'k> {
     async fn search(&mut self, ctx: &Context) -> SqlResult<()> {
         let access = ChildAccess::choose(ctx, self.key);
         let program = access.program(ctx, &self.distinct).await?;
-        let spans = access.spans(ctx, &self.distinct)?;
-        if !spans.is_empty() && !ctx.txn().writes().owns(&access.index().span()) {
+        let keys = access.leading_values(ctx, &self.distinct);
+        if keys.as_ref().is_none_or(|keys| !keys.is_empty()) && !ctx.txn().writes().owns(&access.index().span()) {
             self.searched_at = ctx.txn().reads().timestamp_for_check().await?;
         }
-        let spec = ScanSpec {
-            program: program.clone(),
-            checked_at: self.searched_at,
-            ..latest::scan_spec(ctx, Span::default())
-        };
-        let mut scans = SpanScans::new(spec, Vec::new());
+        let spec = ScanSpec { checked_at: self.searched_at, ..latest::scan_spec(ctx, Span::default()) };
+        let spans = access.spans(ctx, keys, spec.clone()).await?;
+        let mut scans = SpanScans::new(ScanSpec { program: program.clone(), ..spec }, Vec::new());
         scans.extend(spans);
         while !scans.has_ended() {
             ctx.yield_if_due().await?;

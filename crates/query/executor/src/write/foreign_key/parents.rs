@@ -70,6 +70,7 @@ impl Parents {
         };
         let wanted: SmallVec<[Key; FEW_KEYS]> = entries.iter().flatten().cloned().collect();
         let found = match read {
+            ParentRead::Locked if self.is_stored_under_home() => Box::pin(self.lock_rows(ctx, &wanted)).await?,
             ParentRead::Locked => lock_entries(ctx, &wanted).await?,
             ParentRead::Snapshot => {
                 let found = ctx.txn().reads().get(ctx.snapshot().with_own_writes(), &wanted, None).await?;
@@ -78,6 +79,50 @@ impl Parents {
         };
         let mut found = found.into_iter();
         Ok(entries.iter().map(|entry| entry.is_some() && found.next() == Some(true)).collect())
+    }
+
+    /// Whether the referenced key is a primary key that does not store its rows.
+    fn is_stored_under_home(&self) -> bool {
+        self.table.has_home_storage() && self.table.unique_index_on(&self.ids).is_some_and(|index| index.primary)
+    }
+
+    /// The keys that the rows of a few entries have if they belong to the transaction's last tenant.
+    fn guess_rows(&self, ctx: &Context, entries: &[Key]) -> SqlResult<Option<Vec<Key>>> {
+        let format = ctx.shared.formats.get(&self.table, &ctx.shared.catalog)?;
+        let index = unique_index(&format, &self.ids)?;
+        let guess = || ctx.shared.last_tenant.row_keys(ctx.fast_paths(), (&format, index), entries);
+        Ok((entries.len() <= FEW_ROWS).then(guess).flatten())
+    }
+
+    /// [`lock_entries`] for a primary key that does not store its rows. It locks the rows instead, as for any other primary key: they
+    /// are mostly in the range of the child, and whoever frees an entry locks its row first. An entry is locked only if its row is
+    /// not where the snapshot has it.
+    async fn lock_rows(&self, ctx: &Context, entries: &[Key]) -> SqlResult<SmallVec<[bool; FEW_KEYS]>> {
+        let mut exist = match self.guess_rows(ctx, entries)? {
+            Some(rows) => lock_present(ctx, &rows).await?,
+            None => smallvec![false; entries.len()],
+        };
+        let unknown = |exist: &[bool]| -> (Vec<usize>, Vec<Key>) {
+            entries.iter().cloned().enumerate().filter(|(at, _)| !exist[*at]).unzip()
+        };
+        let (positions, keys) = unknown(&exist);
+        if keys.is_empty() {
+            return Ok(exist);
+        }
+        let values = ctx.txn().reads().get_untracked(ctx.snapshot().with_own_writes(), &keys).await?;
+        let format = ctx.shared.formats.get(&self.table, &ctx.shared.catalog)?;
+        let (locator, mut located, mut rows) =
+            (format.locator(unique_index(&format, &self.ids)?)?, Vec::new(), Vec::new());
+        for ((at, key), value) in positions.into_iter().zip(&keys).zip(values) {
+            if let Some(value) = value {
+                located.push(at);
+                rows.push(locator.row_key(key, &value)?);
+            }
+        }
+        located.into_iter().zip(lock_present(ctx, &rows).await?).for_each(|(at, exists)| exist[at] = exists);
+        let (positions, keys) = unknown(&exist);
+        positions.into_iter().zip(lock_entries(ctx, &keys).await?).for_each(|(at, exists)| exist[at] = exists);
+        Ok(exist)
     }
 
     /// The entries that rows with these keys would have in the unique index.
@@ -145,7 +190,11 @@ pub(in crate::write) async fn expected_parents(ctx: &Context, changes: &[Change]
         }
         if !keys.is_empty() {
             ctx.lock_table(&key.parent.table, TableUse::Lock).await?;
-            entries.extend(key.parent.entries(ctx, keys).unwrap_or_default().into_iter().flatten());
+            let wanted: Vec<Key> = key.parent.entries(ctx, keys).unwrap_or_default().into_iter().flatten().collect();
+            entries.extend(match key.parent.is_stored_under_home() {
+                true => key.parent.guess_rows(ctx, &wanted)?.unwrap_or_default(),
+                false => wanted,
+            });
         }
     }
     entries.sort_unstable();
@@ -153,8 +202,8 @@ pub(in crate::write) async fn expected_parents(ctx: &Context, changes: &[Change]
     Ok(entries)
 }
 
-/// A parent that the transaction's snapshot still shows, but that has been deleted since, is a serialization failure.
-async fn lock_entries(ctx: &Context, entries: &[Key]) -> SqlResult<SmallVec<[bool; FEW_KEYS]>> {
+/// Locks those of the keys that exist, and tells which they are.
+async fn lock_present(ctx: &Context, entries: &[Key]) -> SqlResult<SmallVec<[bool; FEW_KEYS]>> {
     let (locks, are_few) = (ctx.txn().locks(), entries.len() <= FEW_ROWS);
     if are_few && entries.iter().all(|entry| locks.has_parent(ctx.snapshot().with_own_writes(), entry)) {
         return Ok(smallvec![true; entries.len()]);
@@ -163,6 +212,12 @@ async fn lock_entries(ctx: &Context, entries: &[Key]) -> SqlResult<SmallVec<[boo
     if are_few {
         locks.note_parents(entries.iter().zip(&found).filter(|(_, exists)| **exists).map(|(entry, _)| entry));
     }
+    Ok(found)
+}
+
+/// A parent that the transaction's snapshot still shows, but that has been deleted since, is a serialization failure.
+async fn lock_entries(ctx: &Context, entries: &[Key]) -> SqlResult<SmallVec<[bool; FEW_KEYS]>> {
+    let found = lock_present(ctx, entries).await?;
     if !found.contains(&false) || ctx.txn().isolation() == Isolation::ReadCommitted {
         return Ok(found);
     }

@@ -7,6 +7,7 @@ use syntax::ast::{self, ExprKind, Overriding, QueryBody};
 use types::SqlType;
 
 use super::assign::{Assignments, Destination};
+use super::generated_keys;
 use super::target::{Target, field_of};
 use super::view::UpdatableView;
 use crate::bind::Binder;
@@ -222,11 +223,12 @@ impl Binder<'_> {
             given[assignment.column] = Some(assignment.value);
         }
         let values = target.columns().zip(given);
-        values
-            .map(|(column, given)| {
-                given.map_or_else(|| self.default_value(target.default_source(self.catalog(), column)), Ok)
-            })
-            .collect()
+        let values = values.map(|(column, given)| {
+            given.map_or_else(|| self.default_value(target.default_source(self.catalog(), column)), Ok)
+        });
+        let mut row = values.collect::<SqlResult<Vec<Expr>>>()?;
+        generated_keys::name_bucket(self.catalog(), &target.table, &mut row);
+        Ok(row)
     }
 }
 

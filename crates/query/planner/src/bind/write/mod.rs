@@ -2,6 +2,7 @@
 
 mod assign;
 mod conflict;
+mod generated_keys;
 mod insert;
 mod load;
 mod merge;

@@ -6,7 +6,7 @@ use types::range_keys;
 
 use super::indexes::is_unique;
 use super::selectivity::{Estimator, key_statistics, of_dependent_columns, table_rows};
-use crate::plan::index::shards_with;
+use crate::plan::index::Shards;
 use crate::plan::{KeyBound, KeyMatch, KeyRange, KeyRanges, Scan};
 
 /// A scan of more rows than this gains from running in columns.
@@ -65,7 +65,7 @@ impl Estimator<'_> {
                 Some(KeyBound::Supernets { .. }) => 33,
                 _ => 1,
             };
-            let shards = f64::from(shards_with(index, range.equal.len()));
+            let shards = f64::from(Shards::of(index, range).seeks());
             all_keys += keys;
             size.seeks += keys * shards * f64::from(windows);
             size.rows += if is_points(index, range) { keys } else { (table_rows(scan) * fraction).max(keys) };

@@ -26,7 +26,7 @@ use crate::optimise::analysis::sargs::{Sarg, SargKind};
 use crate::optimise::analysis::selectivity::{key_statistics, table_rows};
 use crate::optimise::analysis::slots::has_slot;
 use crate::optimise::logical::{PassContext, refers_to};
-use crate::plan::index::covers;
+use crate::plan::index::{Shards, covers};
 use crate::plan::{KeyMatch, KeyRange, KeyRanges, Scan};
 
 /// A filtered scan is charged up to this fraction of its range before its first row.
@@ -179,6 +179,18 @@ struct OrderedIndex<'g> {
     sargs: Vec<Sarg>,
 }
 
+impl OrderedIndex<'_> {
+    /// Restricts the ranges to one bucket if a condition fixes the column that names it.
+    fn select_bucket(&self, ranges: &mut [KeyRange]) {
+        let index = self.candidate.index;
+        let Some(buckets) = index.buckets else { return };
+        let home = self.sargs.iter().filter(|sarg| sarg.column == buckets.column).find_map(Sarg::value);
+        for range in ranges.iter_mut().filter(|range| Shards::of(index, range) != Shards::One) {
+            range.home = home.cloned();
+        }
+    }
+}
+
 impl<'g> Generator<'g> {
     fn all(&self) -> Vec<Access> {
         // Any other access would number rows that are not wanted, and keep their keys for the rest of the transaction.
@@ -232,6 +244,9 @@ impl<'g> Generator<'g> {
 
     fn by_ranges(&self, ordered: &OrderedIndex<'_>, mut fit: Fit) -> Access {
         let (scan, index, is_whole) = (self.table.scan, ordered.candidate.index, fit.is_whole());
+        if !is_whole {
+            ordered.select_bucket(&mut fit.ranges);
+        }
         let mut size = self.size(index, &fit.ranges);
         let mut missing = if is_whole { (WHOLE_TABLE_ROWS_MIN - size.rows).max(0.0) } else { 0.0 };
         if let Some(predicate) = &ordered.candidate.predicate {
@@ -252,6 +267,7 @@ impl<'g> Generator<'g> {
             (true, false) => (1.0, 1.0),
             (false, _) => (1.0 + SEEK, 2.0),
         };
+        let trips = trips + f64::from(fit.ranges.iter().any(|range| Shards::of(index, range) == Shards::Listed));
         let mut cost = Cost { trips, ..Cost::default() }.upfront(size.seeks * SEEK).streaming(size.rows * each);
         if self.remaining(&fit.consumed).next().is_some() {
             cost = cost.hedged(HEDGED_FRACTION).upfront(if is_whole { WHOLE_TABLE_STARTUP } else { 0.0 });
@@ -287,7 +303,7 @@ impl<'g> Generator<'g> {
     fn skipping(&self, ordered: &OrderedIndex<'_>, range: &KeyRange) -> Option<Access> {
         let (Candidate { index, keys, .. }, first) = (&ordered.candidate, range.equal.len());
         let has_sarg = |part: &usize| ordered.sargs.iter().any(|sarg| sarg.column == index.columns[*part].column);
-        let resumed = (first + 1..index.columns.len()).find(has_sarg).filter(|_| index.shards.is_none())?;
+        let resumed = (first + 1..index.columns.len()).find(has_sarg).filter(|_| index.shard_count().is_none())?;
         let mut values = 1.0;
         for part in &index.columns[first..resumed] {
             keys.type_of(part.column).filter(|ty| types::keys::restores(*ty))?;
@@ -301,10 +317,9 @@ impl<'g> Generator<'g> {
         if has_list(range) && has_list(&rest) {
             return None;
         }
-        let equal = [range.equal.clone(), vec![KeyMatch::Any; resumed - first], rest.equal].concat();
+        let equal = [&range.equal[..], &vec![KeyMatch::Any; resumed - first], &rest.equal].concat();
         // No condition is consumed: the executor stops skipping if the values turn out to be many.
-        let access = self
-            .by_ranges(ordered, Fit { ranges: vec![KeyRange { equal, bounds: rest.bounds }], consumed: Vec::new() });
+        let access = self.by_ranges(ordered, Fit { ranges: vec![KeyRange { equal, ..rest }], consumed: Vec::new() });
         Some(Access { cost: access.cost.streaming(values * (SKIP + access.cost.startup)), ..access })
     }
 

@@ -16,7 +16,7 @@ use crate::optimise::analysis::implication::implies;
 use crate::optimise::analysis::indexes::{TableScan, is_unique};
 use crate::optimise::analysis::sargs::{is_scan_constant, without_widening};
 use crate::plan::expression::is_volatile;
-use crate::plan::index::{key_columns, shards_with};
+use crate::plan::index::key_columns;
 use crate::plan::{KeyMatch, KeyRanges, Node};
 
 /// Added for reading a whole index in no particular order under `enable_seqscan = off`.
@@ -79,7 +79,7 @@ impl<'m> Search<'m> {
             return access.cost.streaming(access.surcharge).delayed(first).upfront(avoided);
         }
         // In order, a sharded index is read in all its shards at once.
-        let shards = table.scan.table.index(access.index).map_or(1, |index| shards_with(index, 0));
+        let shards = table.scan.table.index(access.index).and_then(|index| index.shard_count()).unwrap_or(1);
         // The first rows of an index cost the same however much the table has grown.
         let surcharge = if goal.may_stop && goal.conditions.is_empty() { 0.0 } else { access.surcharge };
         access.cost.upfront(f64::from(shards - 1) * SEEK).streaming(surcharge)

@@ -16,6 +16,7 @@ use std::time::Duration;
 use self::aliases::{Aliases, shown_inputs};
 use self::title::{JoinMethod, Title};
 use super::deparse::{aggregate, count, expression, list, sort_keys, symbol};
+use super::index::Shards;
 use super::*;
 use catalog::{Deparser, SystemColumn};
 
@@ -348,7 +349,12 @@ impl Viewer<'_> {
         if let Some(Expr::Const { value: types::Datum::Int8(limit), .. }) = &scan.limit_hint {
             details.push(("Limit Hint", one(limit.to_string())));
         }
-        details.extend(scan.shards_read().map(|shards| ("Shards", one(shards.to_string()))));
+        let label = if index.is_some_and(|index| index.buckets.is_some()) { "Buckets" } else { "Shards" };
+        match scan.shards() {
+            Shards::One => {}
+            Shards::Listed => details.push((label, one("from the directory".to_owned()))),
+            Shards::All(count) => details.push((label, one(count.to_string()))),
+        }
         let is_primary = scan.table.primary().is_some_and(|primary| primary.id == scan.index);
         let is_whole = matches!(scan.ranges, KeyRanges::All);
         let (node, by) = match index {
@@ -359,6 +365,7 @@ impl Viewer<'_> {
             Some(_) if matches!(scan.ranges, KeyRanges::Nearest(_)) => ("Nearest Neighbour Scan", None),
             Some(_) if matches!(scan.ranges, KeyRanges::Ctids(_)) => ("Tid Scan", None),
             Some(index) if is_primary && is_whole && (!scan.reverse || index.name.is_empty()) => ("Seq Scan", None),
+            Some(index) if index.is_home_storage() => ("Tenant Scan", None),
             Some(index) if index.name.is_empty() => ("Row Id Scan", None),
             Some(index) if is_primary || !scan.is_covered() => ("Index Scan", Some(&*index.name)),
             Some(index) => ("Index Only Scan", Some(&*index.name)),
