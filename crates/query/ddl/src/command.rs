@@ -157,6 +157,8 @@ fn keeps_events(action: &AlterTableAction, parent: &TableDescriptor, only: bool)
         | Action::DetachPartition { .. }
         | Action::AttachIndex(_)
         | Action::NotSupported(_)
+        | Action::SetTenants(_)
+        | Action::SetWithoutTenants
         | Action::SplitAt(_) => false,
     }
 }

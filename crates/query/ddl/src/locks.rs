@@ -15,7 +15,7 @@ use txn::LockMode;
 use types::Oid;
 
 use crate::relation::foreign_keys;
-use crate::table::alter::{is_inherited, reaches_descendants};
+use crate::table::alter::{is_inherited, reaches_descendants, tenants};
 use crate::user_type::domain;
 
 /// Readers have their own snapshots, so EXCLUSIVE is the strongest mode that DDL needs.
@@ -45,6 +45,7 @@ impl Locking {
             {
                 Locking::Concurrently
             }
+            Ddl::AlterTable(alter) if alter.actions.iter().any(tenants::is_tenant_action) => Locking::Together,
             Ddl::AlterDomain { .. } => Locking::Together,
             Ddl::Drop(drop) if drop.kind == ObjectKind::Schema => Locking::Together,
             Ddl::Reindex(reindex) if matches!(reindex.kind, ReindexKind::Schema | ReindexKind::Database) => {
@@ -252,6 +253,10 @@ fn reached_by_cascade(statement: &Ddl, catalog: &Catalog, path: &SearchPath) -> 
             let schema = |name: &ObjectName| catalog.schema(path.database, name.name.as_str());
             let relations = drop.names.iter().filter_map(schema).flat_map(|schema| catalog.relations_in(schema.oid));
             relations.filter(|table| table.is_table()).cloned().collect()
+        }
+        Ddl::AlterTable(alter) if alter.actions.iter().any(tenants::is_tenant_action) => {
+            let table = table_behind(catalog, path, &alter.name);
+            table.map_or_else(Vec::new, |table| tenants::changed_tables(catalog, &table, &alter.actions[0]))
         }
         Ddl::AlterTable(alter) if !alter.concurrently => {
             let Some(table) = table_behind(catalog, path, &alter.name) else { return Vec::new() };

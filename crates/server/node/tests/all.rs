@@ -64,6 +64,8 @@ mod speculation;
 mod split_at;
 mod sql_client;
 mod table_locks;
+mod tenant_fuzzer;
+mod tenants;
 mod timeouts;
 mod timestamp_relays;
 mod vector_indexes;

@@ -73,6 +73,15 @@ impl Check<'_, '_> {
                 tables.try_for_each(|table| self.on_relation(table, Privileges::TRIGGER).map(drop))
             }
             Ddl::AlterTable(alter) if alter.is_for_cluster => self.maintain(&alter.name),
+            Ddl::AlterTable(alter)
+                if matches!(
+                    alter.actions[..],
+                    [AlterTableAction::SetTenants(_) | AlterTableAction::SetWithoutTenants]
+                ) =>
+            {
+                let database = editor.catalog.database_by_oid(editor.database());
+                database.map_or(Ok(()), |database| self.own_database(&database.name))
+            }
             Ddl::AlterTable(alter) => self.alter_table(alter),
             Ddl::AlterSequence { name, options, .. } => {
                 self.own_relation(name).and_then(|_| self.sequence_options(options))

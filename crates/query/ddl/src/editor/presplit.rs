@@ -19,7 +19,7 @@ pub fn of_table(cx: &DdlContext<'_>, table: &Table, before: Option<&Table>) -> V
     let mut splits: Vec<_> =
         sharded.map(|index| AfterCommit::SplitShards { table: table.clone(), index: index.id }).collect();
     let ranges = cx.executor.shared.env.knobs().split_new_tables;
-    if ranges < 2 || unmoved.is_some() || table.primary().is_some_and(|primary| primary.shards.is_some()) {
+    if ranges < 2 || unmoved.is_some() || table.primary().is_some_and(|primary| primary.shard_count().is_some()) {
         return splits;
     }
     if before.is_some() || table.row_id().is_none() {

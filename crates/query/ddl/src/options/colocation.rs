@@ -76,6 +76,9 @@ pub fn check_keys(editor: &Editor<'_>, table: &TableDescriptor, settings: &[Sett
         if one.placement_rules() != PlacementRules::default() {
             return Err(cannot(table, target, format!("Table \"{}\" has placement rules.", one.name)));
         }
+        if one.tenancy.is_some() {
+            return Err(cannot(table, target, format!("Table \"{}\" is stored by tenant.", one.name)));
+        }
         let detail = || format!("The primary key of \"{}\" is hash-sharded, or is not a B-tree.", one.name);
         LeadingColumn::of_table(one).ok_or_else(|| cannot(table, target, detail()))
     };

@@ -15,5 +15,7 @@ pub mod rewrite;
 pub mod row_type;
 pub mod sequences;
 pub mod stored_calls;
+pub mod tenant_layout;
+pub mod tenant_members;
 pub mod triggers;
 pub mod whole_row;

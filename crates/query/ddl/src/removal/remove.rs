@@ -14,7 +14,7 @@ use types::Oid;
 
 use crate::Editor;
 use crate::editor::{comments, storage};
-use crate::relation::{columns, foreign_keys, inheritance, partitions};
+use crate::relation::{columns, foreign_keys, inheritance, partitions, tenant_layout};
 
 /// Removes a set of objects that includes all of their dependents.
 pub fn all(editor: &mut Editor<'_>, objects: &[ObjectId]) -> SqlResult<()> {
@@ -142,6 +142,9 @@ fn table_parts(editor: &mut Editor<'_>, old: &Table, parts: &BTreeSet<ObjectId>)
         }
     }
     part_oids(old).difference(&part_oids(&table)).for_each(|oid| editor.delete((DescriptorKind::Comment, *oid)));
+    if !tenant_layout::is_valid(&table) && editor.pending.outdated_storage.iter().all(|lost| lost.oid != old.oid) {
+        editor.pending.outdated_storage.push(old.clone());
+    }
     let table = editor.save_table(table);
     for key in old.foreign_keys.iter().filter(|key| table.foreign_keys.iter().all(|kept| kept.target != key.target)) {
         foreign_keys::forget_reference(editor, key.target, table.oid);

@@ -13,7 +13,7 @@ use crate::editor::{creation, storage};
 use crate::relation::checks::CheckSpec;
 use crate::relation::index::spec::IndexSpec;
 use crate::relation::index::{define, spec};
-use crate::relation::{checks, columns, foreign_keys, generated, inheritance, not_null};
+use crate::relation::{checks, columns, foreign_keys, generated, inheritance, not_null, tenant_layout};
 use crate::table::like::LikeSource;
 use crate::table::partition::{attach, scheme};
 use crate::table::{alter, derived_keys, parents};
@@ -46,6 +46,9 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateTable) -> SqlResult<
         not_null::declare_own(editor, &mut table, &column, naming).await?;
     }
     options::colocation::check_keys(editor, &table, &create.storage.options)?;
+    if parent.is_none() {
+        tenant_layout::follow_definition(editor, &mut table, true)?;
+    }
     let table = finish(editor, table);
     for source in &sources {
         source.copy_comments(editor, &table);

@@ -22,6 +22,10 @@ pub fn keys(editor: &Editor<'_>, table: &Table, rows: &[Vec<ast::Expr>]) -> SqlR
             .with_detail("The bounds of ranges are stored outside the constraints.")
             .with_hint("Partition the table, or give its primary key hash_shards."));
     }
+    if table.tenancy.is_some() {
+        return Err(SqlError::not_supported("SPLIT AT on a table that is stored by tenant")
+            .with_hint("CALL cairn.split_range splits a range between two of its buckets."));
+    }
     let mut keys = Vec::with_capacity(rows.len());
     for row in rows {
         if row.len() > primary.columns.len() {

@@ -78,6 +78,10 @@ pub enum AlterTableAction {
     NotSupported(&'static str),
     /// `SPLIT AT VALUES (…), (…)`: splits the table's range at these keys.
     SplitAt(Vec<Vec<Expr>>),
+    /// `SET TENANTS [(…)]`: each row of the table is a tenant.
+    SetTenants(Vec<Setting>),
+    /// `SET WITHOUT TENANTS`
+    SetWithoutTenants,
 }
 
 #[derive(Clone, Debug)]

@@ -10,7 +10,7 @@ use sqlstate::{Notice, SqlError, SqlResult};
 use syntax::ast::Call;
 use types::{Datum, SqlType};
 
-use super::{branch, prepare, resource_group};
+use super::{branch, prepare, resource_group, tenants};
 use crate::statement::{Command, Execution, StatementContext, snapshot, transaction};
 
 /// Name, number of arguments, and operation.
@@ -42,11 +42,14 @@ pub async fn call(cx: &StatementContext, call: &Call, command: Command<'_>) -> S
     if matches!(name, resource_group::SET | resource_group::DROP) {
         return Box::pin(resource_group::call(cx, name, call, command)).await;
     }
+    if matches!(name, tenants::SET | tenants::RESET) {
+        return Box::pin(tenants::call(cx, name, call, command)).await;
+    }
     let found = PROCEDURES.iter().find(|known| (known.0, known.1) == (name, count) && call.arg_names.is_empty());
     let Some((_, _, operation)) = found else {
         let message = format!("procedure cairn.{name} with {count} arguments does not exist");
         return Err(SqlError::new(sqlstate::UNDEFINED_FUNCTION, message)
-                .with_hint("There are split_range(range), merge_range(range), check_range(range), collect_garbage(), detach_branch(name), set_resource_group(name, priority, concurrency, memory), drop_resource_group(name), move_leader(range, node), move_replica(range, from, to), drain_node(node), force_drain_node(node), undrain_node(node), decommission_node(node) and recommission_node(node)."));
+                .with_hint("There are split_range(range), merge_range(range), check_range(range), collect_garbage(), detach_branch(name), set_tenant_table(name, tenant_column, buckets), reset_tenant_table(), set_resource_group(name, priority, concurrency, memory), drop_resource_group(name), move_leader(range, node), move_replica(range, from, to), drain_node(node), force_drain_node(node), undrain_node(node), decommission_node(node) and recommission_node(node)."));
     };
     transaction::forbid_block(cx, &format!("CALL cairn.{name}"))?;
     let snapshot = snapshot::begin_statement(cx).await?;

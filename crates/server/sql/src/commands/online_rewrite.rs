@@ -43,7 +43,7 @@ pub fn run<'a>(cx: &'a StatementContext, statement: &'a Ddl, command: Command<'a
     Box::pin(async move {
         match cx.state().ddl.rewrite_job.get() {
             Some(job) => perform(cx, statement, command, &job).await?,
-            None => submit(cx, statement, command).await?,
+            None => submit(cx, statement, Some(command), command.prepared.text()).await?,
         }
         Ok(TAG.to_owned())
     })
@@ -54,10 +54,16 @@ pub async fn abandon_rewrite(cx: &StatementContext, job: u64) -> SqlResult<()> {
     CatalogStep { step: RewriteStep::Abandon { job }, command: None, lease: None }.commit(cx).await
 }
 
-async fn submit(cx: &StatementContext, statement: &Ddl, command: Command<'_>) -> SqlResult<()> {
-    CatalogStep { step: RewriteStep::Check(statement), command: Some(command), lease: None }.commit(cx).await?;
+/// Creates the job of a statement with this `text`, and waits for it. `command` is the client's, if that is the statement.
+pub(super) async fn submit(
+    cx: &StatementContext,
+    statement: &Ddl,
+    command: Option<Command<'_>>,
+    text: &str,
+) -> SqlResult<()> {
+    CatalogStep { step: RewriteStep::Check(statement), command, lease: None }.commit(cx).await?;
     super::job::check_room(cx).await?;
-    let (jobs, new) = (&cx.server().job_service()?.jobs, new_job(cx, command)?);
+    let (jobs, new) = (&cx.server().job_service()?.jobs, new_job(cx, text)?);
     let id = cx.settle(Box::pin(jobs.create(&new))).await?.id;
     let interruption = match cx.guard(jobs.wait(id)).await {
         Ok(job) => return job.failure().map_or(Ok(()), Err),
@@ -96,13 +102,13 @@ fn settings_for_writers(cx: &StatementContext) -> SqlResult<Vec<(String, String)
     Ok(values)
 }
 
-fn new_job(cx: &StatementContext, command: Command<'_>) -> SqlResult<NewJob> {
+fn new_job(cx: &StatementContext, text: &str) -> SqlResult<NewJob> {
     let mut values = conversion_settings(cx)?;
     for name in STATEMENT_SETTINGS {
         values.push((name.to_owned(), variable::value_of(cx, name)?));
     }
     let settings = values.into_iter().map(|(name, value)| RewriteSetting { name, value }).collect();
-    let (role, text) = (cx.state().role(), command.prepared.text());
+    let role = cx.state().role();
     let details =
         RewriteDetails { statement: text.to_owned(), database: cx.state().database.oid.0, role: role.oid.0, settings };
     Ok(NewJob {

@@ -6,7 +6,7 @@ use sqlstate::{SqlError, SqlResult};
 use syntax::ast::Call;
 use types::{Datum, SqlType};
 
-use super::{alter_system, prepare};
+use super::{alter_system, named_arguments, prepare};
 use crate::statement::{Command, Execution, StatementContext, snapshot, transaction};
 
 pub const SET: &str = "set_resource_group";
@@ -16,7 +16,8 @@ pub const DROP: &str = "drop_resource_group";
 const PARAMETERS: [&str; 4] = ["name", "priority", "concurrency", "memory"];
 
 pub async fn call(cx: &StatementContext, procedure: &str, call: &Call, command: Command<'_>) -> SqlResult<Execution> {
-    let parameters = parameters_of(procedure, call)?;
+    let parameters =
+        named_arguments::parameters_of(procedure, if procedure == SET { &PARAMETERS } else { &PARAMETERS[..1] }, call)?;
     transaction::forbid_block(cx, &format!("CALL cairn.{procedure}"))?;
     let (server, snapshot) = (cx.server(), snapshot::begin_statement(cx).await?);
     if !cx.principal(&snapshot.catalog).is_superuser() {
@@ -35,22 +36,6 @@ pub async fn call(cx: &StatementContext, procedure: &str, call: &Call, command: 
     let (stored_name, text) = (format!("{STORED_PREFIX}{name}"), (procedure == SET).then(|| limits.to_stored()));
     alter_system::store(cx, Some(stored_name.as_str()), text.as_deref()).await?;
     Ok(Execution::done("CALL"))
-}
-
-/// The parameter of each argument.
-fn parameters_of<'a>(procedure: &str, call: &'a Call) -> SqlResult<Vec<&'a str>> {
-    let known: &[&str] = if procedure == SET { &PARAMETERS } else { &["name"] };
-    let mut given: Vec<&str> = known.iter().copied().take(call.args.len() - call.arg_names.len()).collect();
-    for name in call.arg_names.iter().map(|name| name.as_str()) {
-        if known.contains(&name) && !given.contains(&name) {
-            given.push(name);
-        }
-    }
-    if given.len() == call.args.len() && given.contains(&"name") {
-        return Ok(given);
-    }
-    let message = format!("procedure cairn.{procedure} with these arguments does not exist");
-    Err(SqlError::new(sqlstate::UNDEFINED_FUNCTION, message).with_hint(format!("It takes ({}).", known.join(", "))))
 }
 
 fn definition(parameters: &[&str], values: &[Datum]) -> SqlResult<(String, GroupLimits)> {

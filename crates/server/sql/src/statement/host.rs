@@ -83,6 +83,7 @@ pub fn executor_context(
         autocommit: false,
         discards_errors: cx.state().is_proxy(),
         row_ids: session.row_ids.clone(),
+        last_tenant: session.last_tenant.clone(),
         has_met_large_values: false.into(),
         deferred: None,
         formats: planned.map(|planned| planned.formats.clone()).unwrap_or_default(),

@@ -38,6 +38,7 @@ pub struct SessionContext {
     pub ctids: Arc<Ctids>,
     /// Counts the hidden row ids of the present transaction.
     pub(super) row_ids: Arc<AtomicU64>,
+    pub(super) last_tenant: Arc<executor::LastTenant>,
     pub(super) dispatch: &'static dyn Dispatch,
     /// With the generation of the settings from which they were taken.
     pub(super) plan_settings: Mutex<Option<(u64, Arc<PlanSettings>)>>,
@@ -181,6 +182,7 @@ impl SessionContext {
             is_slot_drop_in_doubt: Arc::default(),
             ctids: Arc::default(),
             row_ids: Arc::default(),
+            last_tenant: Arc::default(),
             portals: Portals::default(),
             statements: NamedStatements::default(),
             dispatch,

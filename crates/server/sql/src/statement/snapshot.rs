@@ -147,6 +147,7 @@ pub async fn open_transaction(cx: &StatementContext) -> SqlResult<Open> {
     txn.set_schema_guard(used.clone());
     txn.locks().depend_on_lease(cx.state().advisory.held_since());
     cx.session.row_ids.store(0, Ordering::Relaxed);
+    cx.session.last_tenant.forget();
     let open = Open { announcer: spares.announcer(server, txn.id()), txn: Arc::new(txn), used };
     let ends_seen = {
         let state = &mut *cx.session.transaction();

@@ -17,7 +17,7 @@ use types::{Collation, Oid};
 use crate::relation::index::method;
 use crate::relation::index::method::key_type;
 use crate::relation::index::spec::{IndexSpec, Purpose};
-use crate::relation::{checks, columns, generated, partitions};
+use crate::relation::{checks, columns, generated, partitions, tenant_layout};
 use crate::{Editor, names, options};
 
 /// PostgreSQL's limit on the columns of an index.
@@ -312,6 +312,7 @@ pub async fn install<'t>(
     if !stores_rows(&index) {
         index.id = new_id(editor, table, has_rows).await?;
     }
+    index.buckets = tenant_layout::buckets_of(table, &index, &|oid| tenant_layout::is_member(&editor.catalog, oid));
     place(table, index)
 }
 

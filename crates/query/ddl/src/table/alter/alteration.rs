@@ -19,6 +19,8 @@ pub(super) enum Scope {
     Named { only: bool },
     /// The table is a partition or an inheritance child of one that has changed.
     Child,
+    /// Only its storage changes, because the owner of the database has declared other tenants.
+    Tenants,
 }
 
 /// The changes to one relation, and the work on its rows that they require.

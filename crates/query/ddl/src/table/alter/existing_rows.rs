@@ -4,12 +4,12 @@
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use catalog::{CheckDescriptor, ColumnId, ForeignKeyDescriptor, Table, TableDescriptor};
+use catalog::{CheckDescriptor, ColumnId, ForeignKeyDescriptor, IndexDescriptor, Table, TableDescriptor};
 use keyspace::IndexId;
 use sqlstate::{SqlError, SqlResult};
 
 use crate::editor::storage;
-use crate::relation::{foreign_keys, not_null, proof, rewrite, whole_row};
+use crate::relation::{foreign_keys, not_null, proof, rewrite, tenant_layout, whole_row};
 use crate::table::alter::alteration::{Alteration, Scope};
 use crate::table::derived_keys;
 use crate::{AtRewrite, Editor};
@@ -34,8 +34,10 @@ impl Alteration {
         }
         not_null::reconcile(&mut table);
         editor.pending.outdated_storage.retain(|lost| lost.oid != table.oid);
+        self.must_rewrite |= tenant_layout::follow_definition(editor, &mut table, self.is_empty)?;
         let row_id = table.row_id().map(|column| column.id);
-        if table.primary().is_some_and(|index| index.constraint.is_none() && Some(index.columns[0].column) != row_id) {
+        let is_dropped_key = |index: &IndexDescriptor| index.constraint.is_none() && !index.is_home_storage();
+        if table.primary().is_some_and(|index| is_dropped_key(index) && Some(index.columns[0].column) != row_id) {
             // The primary key was dropped.
             table.indexes.remove(0);
             table.columns.retain(|column| !column.hidden);
@@ -53,7 +55,7 @@ impl Alteration {
     }
 
     /// Saves `table`, and brings the existing rows in line with it.
-    async fn process_rows(
+    pub(super) async fn process_rows(
         mut self,
         editor: &mut Editor<'_>,
         mut table: TableDescriptor,

@@ -12,6 +12,7 @@ mod online;
 mod order;
 mod recursion;
 mod settings;
+pub mod tenants;
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow::{self, Break, Continue};
@@ -46,6 +47,9 @@ pub async fn alter(editor: &mut Editor<'_>, alter: &AlterTable, at_rewrite: AtRe
         Some(_) if alter.kind == ObjectKind::Index => Err(kinds::is_not(alter.name.name.as_str(), ObjectKind::Index)),
         Some(found) => {
             let table = editor.table(found.oid());
+            if alter.actions.iter().any(tenants::is_tenant_action) {
+                return Box::pin(tenants::run(editor, &table, &alter.actions)).await.map(Continue);
+            }
             if alter.concurrently {
                 online::check_statement(editor, &table, &alter.actions)?;
             }
@@ -314,6 +318,7 @@ fn check_applies(table: &TableDescriptor, action: &AlterTableAction) -> SqlResul
         Action::SetRowSecurity(_) => ("ENABLE ROW SECURITY", &[]),
         Action::ForceRowSecurity(_) => ("FORCE ROW SECURITY", &[]),
         Action::SplitAt(_) => ("SPLIT AT", &[]),
+        Action::SetTenants(_) | Action::SetWithoutTenants => ("SET TENANTS", &[]),
         Action::SetTriggerState { .. } => ("ENABLE TRIGGER", &[]),
         Action::AttachPartition { .. } | Action::AttachIndex(_) => ("ATTACH PARTITION", &[]),
         Action::DetachPartition { .. } => ("DETACH PARTITION", &[]),

@@ -13,7 +13,7 @@ use crate::Editor;
 use crate::editor::rewrites::{self, OnlineRewrite, PlannedRewrite};
 use crate::editor::{kinds, storage};
 use crate::relation::{foreign_keys, whole_row};
-use crate::table::alter::alteration::Alteration;
+use crate::table::alter::alteration::{Alteration, Scope};
 
 pub fn check_statement(editor: &Editor<'_>, table: &Table, actions: &[AlterTableAction]) -> SqlResult<()> {
     use AlterTableAction::{AddColumn, AddConstraint, AlterColumn, DropColumn, DropConstraint};
@@ -110,7 +110,9 @@ impl Alteration {
 
     fn check_copyable(&self, editor: &Editor<'_>, table: &TableDescriptor) -> SqlResult<()> {
         // The statement's expressions will run as this role.
-        editor.current_role().require_owner(table.owner, || format!("table {}", table.name))?;
+        if self.scope != Scope::Tenants {
+            editor.current_role().require_owner(table.owner, || format!("table {}", table.name))?;
+        }
         // Until the end, functions see the old row type.
         if whole_row::is_checked_or_indexed(&editor.catalog, table) {
             return Err(not_supported("a check or an index on the whole row"));

@@ -303,7 +303,18 @@ impl Parser<'_> {
             let method = if self.take_kw(Kw::Default) { None } else { Some(self.name()?) };
             return Ok(AlterTableAction::SetAccessMethod(method));
         }
-        self.expect_kw(Kw::Without)?;
+        let is_without = self.take_kw(Kw::Without);
+        if self.is_word("tenants") {
+            self.advance();
+            return Ok(match is_without {
+                true => AlterTableAction::SetWithoutTenants,
+                false if self.peek() == TokenKind::LeftParen => AlterTableAction::SetTenants(self.settings()?),
+                false => AlterTableAction::SetTenants(Vec::new()),
+            });
+        }
+        if !is_without {
+            return Err(self.unexpected());
+        }
         let is_cluster = self.either(Kw::Cluster, Kw::Oids)?;
         Ok(if is_cluster { AlterTableAction::SetWithoutCluster } else { AlterTableAction::SetWithoutOids })
     }
