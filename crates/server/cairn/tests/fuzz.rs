@@ -35,6 +35,7 @@ async fn fuzz(settings: &str, reference: Reference, seed: u64, statements: usize
         time_limit: None,
         max_findings: 3,
         additions: true,
+        tenants: false,
         shrink_budget: 2500,
     };
     let mut scripts = Vec::new();

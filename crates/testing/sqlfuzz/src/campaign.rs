@@ -21,6 +21,8 @@ pub struct Options {
     pub reference: Reference,
     /// Whether statements use what PostgreSQL 16 to 18 added.
     pub additions: bool,
+    /// See [`Round::with_tenants`].
+    pub tenants: bool,
     /// Seed of the first round.
     pub seed: u64,
     pub statements: usize,
@@ -60,7 +62,10 @@ pub async fn run(options: &Options, mut observe: impl FnMut(&Report, Option<&Fin
     while report.statements < options.statements && report.findings < options.max_findings && has_time() {
         pair.reset().await?;
         let length = STATEMENTS_PER_ROUND.min(options.statements - report.statements);
-        if let Some(mut case) = run_round(&mut pair, Round::new(seed, options.additions), length, &mut report).await {
+        if let Some(mut case) =
+            run_round(&mut pair, Round::new(seed, options.additions).with_tenants(options.tenants), length, &mut report)
+                .await
+        {
             let shrunk = shrink(&mut pair, &mut case, options.shrink_budget).await;
             report.findings += 1;
             observe(&report, Some(&Finding { seed, case }));

@@ -25,6 +25,9 @@ struct Arguments {
     /// Also generate what PostgreSQL 16 to 18 added. A PostgreSQL reference must then be version 18.
     #[arg(long)]
     additions: bool,
+    /// Declare a tenant table in Cairn, and generate tables that can be its members.
+    #[arg(long)]
+    tenants: bool,
     /// Compare with Cairn with its fast paths off.
     #[arg(long, conflicts_with = "postgres")]
     fast_paths: bool,
@@ -57,6 +60,7 @@ async fn main() -> ExitCode {
             None => Reference::Unoptimised,
         },
         additions: arguments.additions,
+        tenants: arguments.tenants,
         seed: arguments.seed,
         statements: arguments.statements.unwrap_or(arguments.seconds.map_or(DEFAULT_STATEMENTS, |_| usize::MAX)),
         time_limit: arguments.seconds.map(Duration::from_secs),

@@ -10,6 +10,9 @@ use super::types::Family;
 use crate::sql::{Sql, sql};
 use crate::statement::{Kind, ROLE, Statement};
 
+/// Where the subject declares tenants, the column at this position of each table can be its home.
+pub(super) const HOME_POSITION: usize = 1;
+
 const ACTIONS: &[&str] = &["CASCADE", "CASCADE", "SET NULL", "SET DEFAULT", "RESTRICT", "NO ACTION"];
 
 const PARTITIONINGS: &[(&str, [&str; 3])] = &[
@@ -38,15 +41,17 @@ impl Generator<'_> {
             self.random.percent(if self.schema.tables.iter().any(|table| table.temporary) { 80 } else { 8 });
         let mut elements = Vec::new();
         for position in 0..self.random.between(3, 6) {
-            let family = if position == 0 && (table.large || self.random.percent(70)) {
+            let is_home = position == HOME_POSITION && self.schema.has_tenants;
+            let family = if is_home || position == 0 && (table.large || self.random.percent(70)) {
                 Family::Integer
             } else {
                 self.column_family()
             };
             elements.push(self.add_column(&mut table, family, position));
         }
-        table.partitioned = table.columns[0].family == Family::Integer && self.random.percent(30);
-        if self.random.percent(75) {
+        let (partitioned, keyed) = if self.schema.has_tenants { (5, 95) } else { (30, 75) };
+        table.partitioned = table.columns[0].family == Family::Integer && self.random.percent(partitioned);
+        if self.random.percent(keyed) {
             elements.push(self.add_key(&mut table, "PRIMARY KEY", format!("pk{unique}")));
         }
         if self.random.percent(30) {
@@ -91,7 +96,8 @@ impl Generator<'_> {
 
     pub(super) fn add_column(&mut self, table: &mut Table, family: Family, position: usize) -> Sql {
         let type_name = family.column_type(self.random);
-        let (name, not_null) = (family.column_name(position), self.random.percent(20));
+        let is_home = position == HOME_POSITION && self.schema.has_tenants;
+        let (name, not_null) = (family.column_name(position), self.random.percent(20) || is_home);
         let column = Column { name, family, type_name, not_null };
         let not_null = self.maybe(if column.not_null { 100 } else { 0 }, |_| sql!(" NOT NULL"));
         let default = self.maybe(25, |this| sql!(" DEFAULT {}", this.stored_literal(&column)));

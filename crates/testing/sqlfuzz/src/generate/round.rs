@@ -1,8 +1,10 @@
 //! The sequence of statements in one round: tables, rows, and then a mix of queries, writes and schema changes.
 
+use super::ddl::HOME_POSITION;
 use super::derived::{AUDIT, PRELUDE};
 use super::random::Random;
 use super::schema::Schema;
+use super::types::Family;
 use super::{Generator, scenario, spatial};
 use crate::sql::{VARIANTS, sql};
 use crate::statement::{Kind, Statement};
@@ -25,6 +27,8 @@ pub struct Round {
     /// The round's scenario, which runs without interruption after `scenario_start` steps.
     scenario: std::vec::IntoIter<Statement>,
     scenario_start: usize,
+    /// The step before which the tenants are declared next.
+    next_declaration: usize,
 }
 
 pub struct Step {
@@ -56,7 +60,14 @@ impl Round {
             history: Vec::new(),
             scenario: scenario::script(&mut random, additions).into_iter(),
             scenario_start: random.between(20, 150),
+            next_declaration: random.between(2, 20),
         }
+    }
+
+    /// Makes the subject store the tables by tenant, with other buckets from time to time.
+    pub fn with_tenants(mut self, has_tenants: bool) -> Round {
+        self.schema.has_tenants = has_tenants;
+        self
     }
 
     pub fn in_transaction(&self) -> bool {
@@ -75,9 +86,23 @@ impl Round {
         {
             return Step { statement, change: Change::None };
         }
+        if self.schema.has_tenants && self.steps >= self.next_declaration && !self.in_transaction() {
+            return Step { statement: self.declare_tenants(), change: Change::Rows };
+        }
         self.steps += 1;
         let (statement, change) = self.setup_step().unwrap_or_else(|| self.random_step());
         Step { statement, change }
+    }
+
+    /// The tenants have a table of their own, so the generated ones join by the name of a column.
+    fn declare_tenants(&mut self) -> Statement {
+        self.next_declaration = self.steps + self.random.between(10, 150);
+        let (column, buckets) = (Family::Integer.column_name(HOME_POSITION), self.random.pick(&[2, 3, 7, 251]));
+        let text = format!(
+            "CREATE TABLE IF NOT EXISTS tenant (id int PRIMARY KEY); \
+             ALTER TABLE tenant SET TENANTS (tenant_column = '{column}', buckets = {buckets})"
+        );
+        Statement::new(Kind::Probe, text)
     }
 
     /// The next statement that creates or loads the tables, until all are loaded.

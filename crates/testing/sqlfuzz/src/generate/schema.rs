@@ -94,6 +94,8 @@ pub struct Relation {
 pub struct Schema {
     /// Whether statements may use what PostgreSQL 16 to 18 added.
     pub additions: bool,
+    /// Whether the subject declares tenants.
+    pub has_tenants: bool,
     pub tables: Vec<Table>,
     pub views: Vec<Relation>,
     pub has_sequences: bool,
