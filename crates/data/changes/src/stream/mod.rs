@@ -23,6 +23,7 @@ mod event;
 mod exclusions;
 mod graph;
 mod lineage;
+mod moves;
 mod order;
 mod pairs;
 mod phases;

@@ -1,7 +1,7 @@
 //! Turns the records of one transaction into its events.
 //!
 //! ```text
-//! notes and net effects ─► lineage ─► sorted by table ─► order ─► events
+//! notes and net effects ─► lineage ─► moves ─► sorted by table ─► order ─► events
 //! ```
 //!
 //! The lineage is needed only if there are notes, and the order only if the tables have constraints. Each step passes its
@@ -24,6 +24,7 @@ use super::additions::Additions;
 use super::constraints::{Effect, Effects};
 use super::exclusions::Exclusions;
 use super::lineage::Lineage;
+use super::moves::Halves;
 use super::order::{GRAPH_SIZE_MAX, Order, Placement, Shape};
 use super::schema::{Schema, Versions};
 use super::sorter::{Entry, Kind, Record, Sorted, Sorter};
@@ -82,6 +83,7 @@ impl Transaction {
         scratch: Option<Arc<dyn Scratch>>,
     ) -> SqlResult<(Sorter, Parents)> {
         let (by_table, mut lineage) = (Sorter::new(scratch.clone()), Lineage::new(Sorter::new(scratch.clone())));
+        let mut halves = Halves::new(Sorter::new(scratch.clone()));
         let mut builder = Builder {
             versions,
             scratch,
@@ -94,13 +96,18 @@ impl Transaction {
             match record.kind() {
                 Kind::Note => builder.add_note(&record, &mut lineage)?,
                 Kind::Row if !lineage.is_empty() && versions.keeps_storage(&record.key) => lineage.add(record)?,
-                _ => builder.add(record)?,
+                _ => builder.add_unless_half(record, &mut halves)?,
             }
             consume_budget().await;
         }
         let mut rows = lineage.finish()?;
         while let Some(record) = rows.pop()? {
             builder.reuses_keys = true;
+            builder.add_unless_half(record, &mut halves)?;
+            consume_budget().await;
+        }
+        let mut joined = halves.finish()?;
+        while let Some(record) = joined.pop()? {
             builder.add(record)?;
             consume_budget().await;
         }
@@ -210,6 +217,15 @@ impl Builder<'_> {
             | None => {}
         }
         Ok(())
+    }
+
+    /// The notes of a published table have joined its moved rows already, and tell them from those that were inserted again.
+    fn add_unless_half(&mut self, record: Record, halves: &mut Halves) -> SqlResult<()> {
+        if record.kind() != Kind::Row || self.versions.before.is_of_publications() {
+            return self.add(record);
+        }
+        let source = self.versions.find(record.row_key())?.1;
+        halves.take(source, record)?.map_or(Ok(()), |whole| self.add(whole))
     }
 
     /// Truncations come first. Deletes go from child tables to their parents, and then updates and inserts the other way.
