@@ -19,10 +19,10 @@ use tokio::sync::{OwnedMutexGuard, oneshot};
 
 use super::{Evaluation, Obstacle, WaitPolicy, commit, engine_error, point, recovery};
 use crate::replica::Replica;
-use crate::replica::sequences::{Counter, Reservation, SharedCounter};
+use crate::replica::sequences::{Counter, Reservation, SharedCounter, waiting_for};
 use crate::shared::{Shared, stopping};
 
-/// The period over which demand is measured. A counter that is unused for a whole period is written back and freed.
+/// A counter that is unused for a whole period is written back and freed.
 const PERIOD: Duration = Duration::from_millis(200);
 
 /// How long a split or a leader transfer waits for counters to be written back.
@@ -63,7 +63,7 @@ pub async fn allocate(request: &Evaluation<'_>, sequence: SequenceRequest) -> Kv
         if allocation.count == 0 {
             return Ok(allocation);
         }
-        let bound = state.allocate(options, count.saturating_add(counter.lookahead()));
+        let bound = state.allocate(options, count.saturating_add(counter.lookahead(*count, waiting_for(&counter))));
         let left = bound.count - allocation.count;
         let wanted = Reservation { version, options: *options, state: allocation.state, left };
         if reserve(request, key.clone(), counter, wanted, bound.state).await? {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use env::sync::Mutex;
 use keyspace::{Key, Timestamp};
 use rpc::range::{Allocation, SequenceOptions, SequenceState};
+use tokio::sync::OwnedMutexGuard;
 
 /// Requests that a counter serves before it reserves values ahead. Until then every value is stored before it is returned,
 /// so a sequence that is used now and then has no gap after a crash. This is a count and not a rate: without a reservation
@@ -29,10 +30,9 @@ pub type SharedCounter = Arc<tokio::sync::Mutex<Counter>>;
 #[derive(Debug, Default)]
 pub struct Counter {
     pub reservation: Option<Reservation>,
-    /// Requests since the counter was last written back, in the current period, and in the period before.
-    requests_total: u64,
+    /// Since the counter was last written back.
     requests: u64,
-    requests_before: u64,
+    is_used_in_period: bool,
 }
 
 /// Values between the exact state of a sequence and the bound that is stored.
@@ -72,21 +72,28 @@ impl Sequences {
 
 impl Counter {
     pub fn note_request(&mut self) {
-        self.requests_total += 1;
         self.requests += 1;
+        self.is_used_in_period = true;
     }
 
     /// Starts the next period. Returns true if there was no request in the last one.
     pub fn end_period(&mut self) -> bool {
-        self.requests_before = std::mem::take(&mut self.requests);
-        self.requests_before == 0
+        !std::mem::take(&mut self.is_used_in_period)
     }
 
-    /// Values to reserve beyond those that are needed now: about one period's worth.
-    pub fn lookahead(&self) -> u64 {
-        let demand = self.requests.max(self.requests_before);
-        if self.requests_total <= UNRESERVED_REQUESTS { 0 } else { demand.clamp(RESERVED_MIN, RESERVED_MAX) }
+    /// Values to reserve beyond the `count` that are needed now, while so many other requests are `waiting`. It is as much again as
+    /// all requests so far, if they are alike. A rate would be held down by the reservation itself when commits are slow.
+    pub fn lookahead(&self, count: u64, waiting: u64) -> u64 {
+        match self.requests + waiting {
+            ..=UNRESERVED_REQUESTS => 0,
+            requests => requests.saturating_mul(count).clamp(RESERVED_MIN, RESERVED_MAX),
+        }
     }
+}
+
+/// The requests that wait for a locked counter. Each has a reference, as do the map, the task that frees it, and the guard.
+pub fn waiting_for(counter: &OwnedMutexGuard<Counter>) -> u64 {
+    Arc::strong_count(OwnedMutexGuard::mutex(counter)).saturating_sub(3) as u64
 }
 
 impl Reservation {
@@ -110,12 +117,17 @@ mod tests {
         let mut counter = Counter::default();
         for _ in 0..UNRESERVED_REQUESTS {
             counter.note_request();
-            assert_eq!(counter.lookahead(), 0);
+            assert_eq!(counter.lookahead(1, 0), 0);
             assert!(!counter.end_period());
         }
         counter.note_request();
-        assert_eq!(counter.lookahead(), RESERVED_MIN);
+        assert_eq!(counter.lookahead(1, 0), RESERVED_MIN);
         (0..1_000).for_each(|_| counter.note_request());
-        assert_eq!(counter.lookahead(), RESERVED_MAX);
+        assert_eq!(counter.lookahead(1, 0), RESERVED_MAX);
+    }
+
+    #[test]
+    fn a_burst_reserves_at_once_for_all_who_wait() {
+        assert_eq!(Counter::default().lookahead(2, 70), 140);
     }
 }
