@@ -25,7 +25,7 @@ use sqlstate::{SqlError, SqlResult};
 use types::rows::Layout;
 use types::{Row, SqlType};
 
-pub use self::index::IndexFormat;
+pub use self::index::{IndexFormat, WantedPointer};
 
 /// The formats of a table's indexes, the primary one first.
 pub struct TableFormat {

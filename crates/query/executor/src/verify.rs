@@ -271,10 +271,15 @@ impl Checker<'_> {
         for row in rows {
             expected.extend(index.entries(self.ctx, row).await?.into_iter().map(|entry| (entry, row)));
         }
-        let pointers = expected.iter().filter_map(|(_, row)| index.format().pointers_to(row).transpose());
+        let pointers = expected.iter().filter_map(|(_, row)| index.format().pointer_to(row).transpose());
         let pointers = pointers.collect::<SqlResult<_>>()?;
-        if let Some(start) = missing_pointers(self.ctx, self.ctx.snapshot().with_own_writes(), pointers).await?.pop() {
-            return Err(self.bad_index(index, "has an entry that its directory does not list", &Key::from(start)));
+        if let Some(pointer) = missing_pointers(self.ctx, self.ctx.snapshot().with_own_writes(), pointers).await?.pop()
+        {
+            return Err(self.bad_index(
+                index,
+                "has an entry that its directory does not list",
+                &Key::from(pointer.entries),
+            ));
         }
         let keys: Vec<Key> = expected.iter().map(|(entry, _)| entry.key.clone()).collect();
         for ((entry, row), stored) in expected.into_iter().zip(self.read(&keys).await?) {

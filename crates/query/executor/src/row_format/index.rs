@@ -15,6 +15,7 @@ use types::rows::{self, Layout};
 use types::{Collation, CompositeLayout, Datum, Definitions, KeyFormat, KeyRule, PartTypes, SqlType};
 
 use self::buckets::BucketFormat;
+pub use self::buckets::WantedPointer;
 use crate::shard::shard_of;
 
 /// Positions refer to an *index row*: a table row followed by the values of the key expressions or, in an inverted

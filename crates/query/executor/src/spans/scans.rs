@@ -23,6 +23,7 @@ pub struct SpanScans {
     /// The size of each first page, and the number of spans to open next.
     page_rows: usize,
     width: usize,
+    enters_read_set: bool,
 }
 
 struct OpenSpan {
@@ -38,7 +39,19 @@ impl SpanScans {
         if spec.reverse {
             spans.reverse();
         }
-        SpanScans { spec, open: VecDeque::new(), left: spans.into(), page_rows: usize::MAX, width: WIDTH_MAX }
+        SpanScans {
+            spec,
+            open: VecDeque::new(),
+            left: spans.into(),
+            page_rows: usize::MAX,
+            width: WIDTH_MAX,
+            enters_read_set: true,
+        }
+    }
+
+    /// See [`txn::Scan::outside_read_set`].
+    pub fn outside_read_set(self) -> SpanScans {
+        SpanScans { enters_read_set: false, ..self }
     }
 
     /// Begins with small requests, for a consumer that may need only so many entries. No span is locked ahead of it.
@@ -134,6 +147,7 @@ impl SpanScans {
         self.open.reserve_exact(count);
         for span in self.left.drain(..count) {
             let scan = ctx.txn().reads().scan(ScanSpec { span, ..self.spec.clone() }).expecting(self.page_rows);
+            let scan = if self.enters_read_set { scan } else { scan.outside_read_set() };
             self.open.push_back(OpenSpan { scan, page: Vec::new(), error: None });
         }
         if self.spec.lock.is_none() {

@@ -93,7 +93,7 @@ pub(super) async fn add_to_index(
         check_unique(ctx, index, &bytes, &claims).await?;
     }
     if index.format().has_directory() {
-        let pointers = entries.iter().filter_map(|(_, row)| index.format().pointers_to(row).transpose());
+        let pointers = entries.iter().filter_map(|(_, row)| index.format().pointer_to(row).transpose());
         let pointers = pointers.collect::<SqlResult<_>>()?;
         add_pointers(ctx, ctx.snapshot(), pointers).await?;
     }

@@ -27,6 +27,7 @@ use super::row_ids::checks_row_ids;
 use super::steps::WriteStep;
 use crate::Context;
 use crate::large_values::{OldRow, ValueWriter};
+use crate::row_format::WantedPointer;
 
 #[derive(Clone, Copy, Default)]
 pub(super) struct StoreOptions<'a> {
@@ -309,19 +310,19 @@ impl Writes {
             && !keys().any(|key| ctx.txn().may_inherit(key))
     }
 
-    /// The starts of the pointers that the written entries need, except those that their rows had before.
-    fn pointers(&self, changes: &[Change]) -> SqlResult<Vec<Vec<u8>>> {
-        let mut starts = Vec::new();
+    /// The pointers that the written entries need, except those that their rows had before.
+    fn pointers(&self, changes: &[Change]) -> SqlResult<Vec<WantedPointer>> {
+        let mut wanted = Vec::new();
         for write in self.written.iter().filter(|write| changes[write.change].plan.steps.has_any(WriteStep::Directory))
         {
             let Change { plan, old, new, .. } = &changes[write.change];
             let (index, Some(new)) = (&plan.indexes[write.index], new) else { continue };
-            let Some(start) = index.format().pointers_to(new)? else { continue };
+            let Some(pointer) = index.format().pointer_to(new)? else { continue };
             let had_entry = index.descriptor().state == IndexState::Public && index.predicate.is_none();
-            let earlier = old.as_ref().filter(|_| had_entry).map(|old| index.format().pointers_to(old)).transpose()?;
-            starts.extend(Some(start).filter(|start| earlier.flatten().as_ref() != Some(start)));
+            let earlier = old.as_ref().filter(|_| had_entry).map(|old| index.format().pointer_to(old)).transpose()?;
+            wanted.extend(Some(pointer).filter(|pointer| earlier.flatten().as_ref() != Some(pointer)));
         }
-        Ok(starts)
+        Ok(wanted)
     }
 
     /// Hands the writes to the transaction.

@@ -19,6 +19,21 @@ use super::{IndexFormat, not_stored};
 /// The bytes of a pointer after its value.
 const POINTER_SUFFIX_BYTES: usize = size_of::<u16>() + size_of::<u64>();
 
+/// Any pointer from one value to one bucket.
+#[derive(PartialEq, Eq)]
+pub struct WantedPointer {
+    /// The start of such pointers.
+    pub start: Vec<u8>,
+    /// The start of the entries to which they point.
+    pub entries: Vec<u8>,
+}
+
+impl WantedPointer {
+    pub fn key(&self, writer: TxnId) -> Vec<u8> {
+        [&self.start[..], &writer.0.to_be_bytes()].concat()
+    }
+}
+
 pub(super) struct BucketFormat {
     count: u32,
     /// The column that names the bucket: its type, its position in a table row, and the key part that it is.
@@ -110,21 +125,16 @@ impl IndexFormat {
         self.put_columns(std::slice::from_ref(value), &mut prefix).map(|()| prefix)
     }
 
-    /// The start of the pointers of which the entry of a table row needs one. `None` if it needs none.
-    pub fn pointers_to(&self, row: &[Datum]) -> SqlResult<Option<Vec<u8>>> {
+    /// The pointer that the entry of a table row needs, if any.
+    pub fn pointer_to(&self, row: &[Datum]) -> SqlResult<Option<WantedPointer>> {
         let Some(bucket) = self.bucket_of_row(row).filter(|_| self.has_directory()) else { return Ok(None) };
         let value = &row[self.key[0].1];
         if value.is_null() || self.bucket_of(value) == Some(bucket) {
             return Ok(None);
         }
-        let mut prefix = self.pointers_from(value)?;
-        prefix.extend_from_slice(&(bucket as u16).to_be_bytes());
-        Ok(Some(prefix))
-    }
-
-    /// The pointer that a transaction writes. `start` is a result of [`IndexFormat::pointers_to`].
-    pub fn pointer(start: &[u8], writer: TxnId) -> Vec<u8> {
-        [start, &writer.0.to_be_bytes()].concat()
+        let mut start = self.pointers_from(value)?;
+        start.extend_from_slice(&(bucket as u16).to_be_bytes());
+        Ok(Some(WantedPointer { start, entries: self.prefix_in(bucket, std::slice::from_ref(value))? }))
     }
 
     /// The result of [`IndexFormat::pointers_from`] with which a pointer begins, and the bucket to which it points.
