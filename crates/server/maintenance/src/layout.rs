@@ -5,6 +5,7 @@
 
 mod span_map;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use catalog::{Catalog, ColocationGroup, Descriptor, DescriptorSet, IndexDescriptor, Table, ValueEncoding};
@@ -118,6 +119,13 @@ fn spans_of(table: &Table) -> [Vec<Span>; 3] {
     [ruled.collect(), SpanSet::from_iter(used).as_slice().to_vec(), Vec::from_iter(keyless)]
 }
 
+/// The storage that an online rewrite is filling, if it has tenants. It is grouped from the start, because ranges that the copying
+/// has divided by table would have to be regrouped, and their replicas moved.
+fn future_member(table: &Table) -> Option<&Table> {
+    let target = &table.rewrite.as_ref()?.target;
+    (target.tenancy.is_some() && table.placement_rules() == PlacementRules::default()).then_some(target)
+}
+
 /// The spans of an index whose keys go on with the value of a group. A directory has buckets of its own, after the entries.
 fn member_spans(table: &Table, index: &IndexDescriptor) -> Vec<Span> {
     let Some(all) = table.storage().map(|storage| index_span(storage, index.id)) else { return Vec::new() };
@@ -176,8 +184,13 @@ impl Layout {
     /// Forms the groups of the changed tables again. If a group falls apart, each part has a neighbor of an `old` table.
     fn update_groups(&mut self, catalog: &Catalog, old: &[&Table], new: &[&Table]) {
         let neighbors = old.iter().flat_map(|table| catalog.colocation_neighbors(table));
-        let sets = catalog.colocated_tables(new.iter().copied().chain(neighbors));
-        for storage in old.iter().chain(sets.iter().flatten()).filter_map(|table| table.storage()) {
+        let mut sets = catalog.colocated_tables(new.iter().copied().chain(neighbors));
+        let rewritten = old.iter().chain(new).filter(|table| future_member(table).is_some());
+        for database in BTreeSet::from_iter(rewritten.map(|table| table.database)) {
+            sets.push(catalog.relations(database).into_iter().filter_map(future_member).collect());
+        }
+        let abandoned = old.iter().filter_map(|table| table.next_storage());
+        for storage in old.iter().chain(sets.iter().flatten()).filter_map(|table| table.storage()).chain(abandoned) {
             let outdated = self.members.overlapping(&table_span(storage)).next().map(|(_, group)| group.clone());
             outdated.iter().flat_map(|group| &group.members).for_each(|member| self.members.remove(member));
         }

@@ -134,12 +134,24 @@ async fn later_tables_join_while_they_are_empty_and_leave_when_they_must() {
         ("ALTER TABLE filled ALTER t DROP NOT NULL", "0 rows"),
         (&home("filled"), "0 rows"),
         ("UPDATE filled SET t = NULL RETURNING id", "1"),
+        ("CREATE TABLE whole (id int PRIMARY KEY, t bigint NOT NULL) PARTITION BY HASH (id)", "0 rows"),
+        (
+            "CREATE TABLE part (id int PRIMARY KEY, t bigint NOT NULL REFERENCES tenant); INSERT INTO part VALUES (5, 2)",
+            "1 rows",
+        ),
+        (&home("part"), "t"),
+        ("ALTER TABLE whole ATTACH PARTITION part FOR VALUES WITH (MODULUS 1, REMAINDER 0)", "0 rows"),
+        (&home("part"), "0 rows"),
+        ("UPDATE whole SET t = t + 1 WHERE id = 5 RETURNING t", "3"),
+        ("INSERT INTO whole VALUES (5, 1)", "23505"),
+        ("CREATE TABLE base (t bigint); ALTER TABLE rails ADD t bigint; ALTER TABLE rails INHERIT base", "0 rows"),
+        (&home("rails"), "0 rows"),
         ("CREATE TABLE copied (LIKE purchase INCLUDING ALL)", "0 rows"),
         (&home("copied"), "0 rows"),
         ("ALTER TABLE purchase DROP tenant_id", "0 rows"),
         (&home("purchase"), "0 rows"),
         ("SELECT count(*) FROM purchase WHERE customer_id = 9", "1"),
-        ("CHECK TABLE rails, django, filled, copied, purchase, line", "0 rows"),
+        ("CHECK TABLE part, rails, django, filled, copied, purchase, line", "0 rows"),
     ];
     check(&client, &cases).await;
 }
@@ -206,13 +218,14 @@ async fn a_row_of_the_last_tenant_takes_one_request() {
         "UPDATE customer SET balance = 1 WHERE id = 19",
         "SELECT id FROM purchase WHERE tenant_id = 3 AND customer_id = 19",
         "SELECT id FROM purchase WHERE customer_id = 19",
+        "INSERT INTO purchase (tenant_id, customer_id) VALUES (3, 19)",
     ] {
         // The first run loads the statistics.
         execute(&client, &["BEGIN", statement, "ROLLBACK", "BEGIN", "SELECT name FROM tenant WHERE id = 3"]).await;
         counts.push(requests(&cluster, gateway, run(&client, statement)).await.1.len());
         execute(&client, &["ROLLBACK"]).await;
     }
-    assert_eq!(counts, [1, 3, 1, 1, 2]);
+    assert_eq!(counts, [1, 3, 1, 1, 2, 4]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -76,6 +76,10 @@ pub fn is_member(catalog: &Catalog, table: Oid) -> bool {
     catalog.table(table).is_some_and(|table| table.tenancy.is_some())
 }
 
+fn may_stay(table: &TableDescriptor, tenancy: &Tenancy) -> bool {
+    declared_key(table).is_some() && may_be_home(table, tenancy.home) && table.parents().next().is_none()
+}
+
 /// Whether the table's layout still fits its columns and its primary key.
 pub fn is_valid(table: &TableDescriptor) -> bool {
     let layout = Layout::of(table);
@@ -89,7 +93,7 @@ pub fn is_valid(table: &TableDescriptor) -> bool {
         };
         index.buckets.is_none_or(|buckets| is_readable(buckets) && !index.deferrable)
     };
-    may_be_home(table, tenancy.home)
+    may_stay(table, tenancy)
         && layout.storage == Layout::wanted(table, &|_| false).storage
         && (layout.storage.is_some() || key.id == IndexId::PRIMARY && key.buckets == Some(at_home(tenancy)))
         && table.indexes.iter().all(fits)
@@ -131,8 +135,8 @@ pub fn arrange(table: &mut TableDescriptor, is_member: &dyn Fn(Oid) -> bool) -> 
 /// cease to be one. Returns true if the rows need new storage.
 pub fn follow_definition(editor: &Editor<'_>, table: &mut TableDescriptor, is_empty: bool) -> SqlResult<bool> {
     let catalog = &editor.catalog;
-    if table.parents().any(|parent| table.tenancy.is_some() || is_member(catalog, parent)) {
-        return Err(SqlError::not_supported("partitions and inheritance among the tables of tenants")
+    if table.parents().any(|parent| is_member(catalog, parent)) {
+        return Err(SqlError::not_supported("inheritance from a table that is stored by tenant")
             .with_hint("Call cairn.reset_tenant_table() first, and declare the tenants again afterwards."));
     }
     if !is_empty && is_valid(table) {
@@ -142,7 +146,7 @@ pub fn follow_definition(editor: &Editor<'_>, table: &mut TableDescriptor, is_em
     let declaration = Declaration::of(catalog, table.database).filter(|_| is_empty && !table.is_tenant_table());
     let found = declaration.and_then(|declaration| declaration.tenancy_of(table, member));
     let (was_member, earlier) = (table.tenancy.is_some(), table.tenancy.take());
-    table.tenancy = found.or(earlier.filter(|it| declared_key(table).is_some() && may_be_home(table, it.home)));
+    table.tenancy = found.or(earlier.filter(|tenancy| may_stay(table, tenancy)));
     if was_member && table.tenancy.is_none() {
         let message = format!("table \"{}\" is no longer stored by tenant", table.name);
         editor.notices().notice(sqlstate::SUCCESSFUL_COMPLETION, message);

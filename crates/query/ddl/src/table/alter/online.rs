@@ -196,6 +196,7 @@ fn target_of(table: &TableDescriptor) -> TableDescriptor {
         indexes: table.indexes.clone(),
         next_index: table.next_index,
         checks: table.checks.clone(),
+        tenancy: table.tenancy.clone(),
         ..TableDescriptor::empty(table.oid, table.database, table.schema, &table.name, table.kind.clone())
     };
     target.columns.iter_mut().for_each(|column| (column.default, column.identity) = (None, None));
