@@ -175,6 +175,18 @@ impl StatementStatistics {
         entry.count(run);
     }
 
+    /// Counts the commit of a transaction block for its first statement that writes, which stands for the kind of transaction.
+    pub fn record_block(&self, first_write: StatementKey, commits: Commits) {
+        let shard = self.shard_of(first_write);
+        let count = |entries: &mut Entries| {
+            entries.get_mut(&first_write).map(|entry| entry.statement.blocks.get_or_insert_default().add(commits))
+        };
+        let is_counted = count(&mut shard.pending.local().lock()).is_some();
+        if !is_counted {
+            count(&mut shard.entries.lock());
+        }
+    }
+
     /// Looks for missing indexes in the plan of a slow execution. It may have failed, or have other estimates than the first
     /// plan of its shape.
     pub fn examine_slow(&self, key: StatementKey, plan: &planner::plan::Plan) {
@@ -220,7 +232,7 @@ impl StatementStatistics {
         }
     }
 
-    /// What the statements have counted since the last call, without their plans.
+    /// What the statements have counted since the last call, without their plans and blocks.
     pub fn take_recent(&self) -> Vec<Statement> {
         let mut statements = Vec::new();
         for shard in &self.shards {
@@ -309,6 +321,7 @@ impl Entry {
             total_micros: take(now.total_micros, &mut taken.total_micros),
             square_micros: now.square_micros - std::mem::replace(&mut taken.square_micros, now.square_micros),
             commits: now.commits.map(|all| all.since(earlier_commits)).filter(|recent| recent.count > 0),
+            blocks: None,
             tables: now.tables.clone(),
             plans: Vec::new(),
             ..*now
@@ -391,6 +404,9 @@ impl Statement {
         self.retries += other.retries;
         self.rows += other.rows;
         self.add_commits(other.commits);
+        if let Some(blocks) = other.blocks {
+            self.blocks.get_or_insert_default().add(blocks);
+        }
         self.total_micros += other.total_micros;
         self.square_micros += other.square_micros;
         self.min_micros = self.min_micros.min(other.min_micros);

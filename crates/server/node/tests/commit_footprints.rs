@@ -57,4 +57,13 @@ async fn explain_predicts_the_commit_of_a_block() {
     }
     execute(&client, &["COMMIT"]).await;
     assert_eq!(commits(&client, "COMMIT").await, "1 0 3 2");
+
+    let (narrow, wide) = ("UPDATE plain SET n = n + 1 WHERE id = 1", "UPDATE plain SET n = n - 1 WHERE id IN (1, 10)");
+    for block in [[narrow, narrow, "COMMIT AND CHAIN"], [narrow, wide, "ROLLBACK AND CHAIN"], [wide, narrow, "COMMIT"]]
+    {
+        execute(&client, &["BEGIN", "SELECT * FROM plain"]).await;
+        execute(&client, &block).await;
+    }
+    let kinds = "SELECT blocks, one_range_blocks, mean_block_ranges FROM cairn.statements WHERE query ~ '^UPDATE plain SET n = n ' ORDER BY 3";
+    assert_eq!(run(&client, kinds).await, "1 1 1 1 0 2");
 }

@@ -101,6 +101,9 @@ pub(crate) async fn statements(cx: &ViewContext<'_>, selection: &Selection<'_>) 
             one_range_commits: statement.commits.map_or(0, |commits| commits.in_one_range),
             mean_commit_ranges: statement.commits.map(|commits| Datum::Float8(commits.mean_ranges())),
             mean_commit_nodes: statement.commits.map(|commits| Datum::Float8(commits.mean_nodes())),
+            blocks: statement.blocks.map_or(0, |blocks| blocks.count),
+            one_range_blocks: statement.blocks.map_or(0, |blocks| blocks.in_one_range),
+            mean_block_ranges: statement.blocks.map(|blocks| Datum::Float8(blocks.mean_ranges())),
         }
     };
     merge(reports(cx.views, false).await).into_iter().map(make).collect()

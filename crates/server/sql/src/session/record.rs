@@ -55,6 +55,9 @@ pub fn statement_end(
     let tracking = cx.state().end_statement(after.phase, after.block_start, now, count);
     let is_tracked =
         tracking.statements && (prepared.is_planned() || is_counted && tracking.utility && !is_plumbing(prepared));
+    if let Some((first_write, commits)) = after.ended_block.zip(after.commits) {
+        cx.server().monitor.statements.record_block(first_write, commits);
+    }
     let is_slow = micros >= tracking.slow_micros;
     if !is_tracked && !is_slow {
         return;
@@ -78,6 +81,11 @@ pub fn statement_end(
     let sqlstate = result.as_ref().err().map(|error| error.state());
     if is_tracked {
         cx.server().monitor.statements.record(&run);
+        let writes =
+            matches!(result, Ok(Produced { shape: Some(ResultShape::Planned(planned)), .. }) if planned.writes);
+        if writes && after.block_start.is_some() {
+            cx.session().transaction().first_write.get_or_insert(key);
+        }
         if sqlstate.is_some() {
             // The error is counted when it is sent.
             *cx.state().failed_query.lock() = Some(query_id);
@@ -100,11 +108,16 @@ struct After {
     has_committed: Option<bool>,
     retries: u64,
     commits: Option<Commits>,
+    /// The first write of the block that has ended with the statement.
+    ended_block: Option<StatementKey>,
 }
 
 impl After {
     fn of(cx: &StatementContext, result: &SqlResult<Produced>) -> After {
-        let transaction = cx.session().transaction();
+        let mut transaction = cx.session().transaction();
+        let has_ended =
+            transaction.commits.is_some() || transaction.block.as_ref().is_none_or(|it| it.open().is_none());
+        let ended_block = transaction.first_write.take_if(|_| has_ended);
         let block = transaction.block.as_ref();
         let phase = match block {
             Some(block) if block.failed => Phase::InFailedTransaction,
@@ -125,6 +138,7 @@ impl After {
             has_committed,
             retries,
             commits: transaction.commits,
+            ended_block,
         }
     }
 }

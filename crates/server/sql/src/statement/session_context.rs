@@ -88,6 +88,8 @@ pub struct TransactionState {
     pub retries: Retries,
     /// The commits of the running top-level statement that have written.
     pub commits: Option<Commits>,
+    /// The first statement of the current block that can write, as the statistics know it.
+    pub first_write: Option<monitor::statements::StatementKey>,
     /// The restart points of finished steps and statements, oldest first, for as long as the transaction may be retried.
     pub(super) passed_points: Vec<RestartPoint>,
     /// The size of all commits of the session that have failed.
