@@ -29,6 +29,7 @@ mod start;
 mod status;
 mod store_key;
 mod table;
+mod tenant;
 mod transfer;
 mod verb;
 #[cfg(feature = "workloads")]
@@ -70,6 +71,7 @@ enum Verb {
     Backup(backups::Arguments),
     Restore(backups::RestoreArguments),
     Branch(branch::Arguments),
+    Tenant(tenant::Arguments),
     Job(job::Arguments),
     Import(Box<transfer::ImportArguments>),
     Export(transfer::ExportArguments),
@@ -114,6 +116,7 @@ fn main() {
         Verb::Backup(arguments) => backups::run(arguments),
         Verb::Restore(arguments) => backups::restore(arguments),
         Verb::Branch(arguments) => branch::run(arguments),
+        Verb::Tenant(arguments) => tenant::run(arguments),
         Verb::Job(arguments) => job::run(arguments),
         Verb::Import(arguments) => transfer::import(*arguments),
         Verb::Export(arguments) => transfer::export(arguments),

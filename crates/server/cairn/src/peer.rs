@@ -1,7 +1,8 @@
-//! A connection to either side of a migration or of a comparison.
+//! A connection to either side of a migration, a comparison or a copy.
 
+use bytes::Bytes;
 use sqlstate::ErrorKind;
-use tokio_postgres::{Client, Error, SimpleQueryMessage};
+use tokio_postgres::{Client, CopyInSink, CopyOutStream, Error, SimpleQueryMessage};
 
 use crate::connect::{self, Config};
 use crate::verb::Failure;
@@ -63,6 +64,14 @@ impl Peer {
     /// The first value of the last row, or the empty string.
     pub async fn value(&self, sql: &str) -> Result<String, Failure> {
         Ok(self.column(sql).await?.pop().unwrap_or_default())
+    }
+
+    pub async fn copy_out(&self, sql: &str) -> Result<CopyOutStream, Failure> {
+        self.client.copy_out(sql).await.map_err(|error| self.failure(&error))
+    }
+
+    pub async fn copy_in(&self, sql: &str) -> Result<CopyInSink<Bytes>, Failure> {
+        self.client.copy_in(sql).await.map_err(|error| self.failure(&error))
     }
 
     /// Within a transaction, runs statements that the server may refuse. Returns its reason if it does.

@@ -47,6 +47,7 @@ mod secure_cluster;
 mod shell;
 mod slowness;
 mod subscription;
+mod tenants;
 mod terminal;
 mod tls;
 mod tpcc;

@@ -45,6 +45,7 @@ use self::report::Report;
 use self::source::Source;
 use crate::connect::{Config, Target};
 use crate::peer::Peer;
+use crate::transfer::quoted_name;
 use crate::verb::Failure;
 
 /// Move a database from a running PostgreSQL into Cairn
@@ -76,6 +77,9 @@ pub struct Arguments {
     /// Delete the rows that this table has in Cairn, and copy it again
     #[arg(long, value_name = "SCHEMA.TABLE", conflicts_with_all = ["check", "cancel"])]
     recopy: Vec<String>,
+    /// Store the rows by tenant, as CALL cairn.set_tenant_table does
+    #[arg(long, value_name = "TABLE", conflicts_with = "cancel")]
+    tenant_table: Option<String>,
     /// How the nodes connect to the source, if they need another address or their own TLS files
     #[arg(long, env = "CAIRN_MIGRATE_NODE_URL", hide_env_values = true, value_name = "URL")]
     node_url: Option<String>,
@@ -157,6 +161,7 @@ async fn begin(schemas: &Schemas<'_>, arguments: &Arguments) -> Result<Option<(R
         version::copy_version(&source.peer, target, &mut report).await?;
     }
     report.conclude(arguments.skip_unsupported, &arguments.accept)?;
+    declare_tenants(target, arguments).await?;
     if arguments.check {
         println!("the database can be migrated");
         return target.run("ROLLBACK").await.map(|()| None);
@@ -172,6 +177,14 @@ async fn begin(schemas: &Schemas<'_>, arguments: &Arguments) -> Result<Option<(R
     Ok(Some((record, copied)))
 }
 
+/// Runs within a transaction. A later run changes only the tables that have not joined yet.
+async fn declare_tenants(target: &Peer, arguments: &Arguments) -> Result<(), Failure> {
+    let Some(table) = arguments.tenant_table.as_deref().map(quoted_name) else { return Ok(()) };
+    target
+        .run(&format!("SET LOCAL search_path = DEFAULT; ALTER TABLE {table} SET TENANTS; SET LOCAL search_path = ''"))
+        .await
+}
+
 /// Copies the properties that the source has changed since the last run.
 async fn resume(replication: &Replication<'_>, arguments: &Arguments) -> Result<Record, Failure> {
     let (source, target) = (&replication.source.peer, replication.target);
@@ -181,6 +194,7 @@ async fn resume(replication: &Replication<'_>, arguments: &Arguments) -> Result<
     record.is_cut_over = false;
     target.run("BEGIN").await?;
     let outcome = property_copy::copy(source, target, &mut record, &arguments.accept).await?;
+    declare_tenants(target, arguments).await?;
     record.store(target).await?;
     target.run("COMMIT").await?;
     outcome.notes.iter().chain(&outcome.refusals).for_each(|note| println!("note: {note}"));
