@@ -32,6 +32,7 @@ mod stored_expr;
 mod stored_query;
 mod subscription;
 mod tenancy;
+mod tenant_keys;
 mod text_search;
 mod trigger;
 mod user_type;

@@ -92,7 +92,7 @@ impl Running {
         }
     }
 
-    /// Reads the rows of the next single keys where they are guessed to be. It returns those before the first that is not there.
+    /// Reads the rows of the next single keys where they are guessed to be. It returns those before the first miss.
     async fn read_by_guess(&mut self, ctx: &Context, request: &Request<'_>) -> SqlResult<Option<Page>> {
         let Source::Points(keys) = &mut self.source else { return Ok(None) };
         let guess = request.reader.guess_rows::<Vec<Key>>(ctx, keys.iter().take(BATCH_ROWS));

@@ -95,7 +95,7 @@ impl Parents {
     }
 
     /// [`lock_entries`] for a primary key that does not store its rows. It locks the rows instead, as for any other primary key: they
-    /// are mostly in the range of the child, and whoever frees an entry locks its row first. An entry is locked only if its row is
+    /// are mostly in the range of the child, and a writer that frees an entry locks its row first. An entry is locked only if its row is
     /// not where the snapshot has it.
     async fn lock_rows(&self, ctx: &Context, entries: &[Key]) -> SqlResult<SmallVec<[bool; FEW_KEYS]>> {
         let mut exist = match self.guess_rows(ctx, entries)? {
