@@ -5,6 +5,7 @@
 //! not phrases. Comments and labels do not count.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 
 use encoding_rs::Encoding;
 
@@ -44,8 +45,8 @@ pub(crate) struct Layout {
     /// All names are quoted, so a row that spells them with quotes is a header too.
     has_quoted_header: bool,
     pub is_sheet: bool,
-    /// The line below the header, if it seems to have the units of the columns.
-    pub units_line: Option<u64>,
+    /// The lines below the header that seem to have the units of the columns.
+    pub units_lines: Option<RangeInclusive<u64>>,
     /// The rows of a sheet whose formulas add up other rows.
     total_rows: BTreeSet<u64>,
 }
@@ -110,11 +111,9 @@ impl Layout {
         check_no_rows_above(records, header)?;
         self.titles = records[..header].iter().map(|title| title.raw.clone()).collect();
         self.read_header(&records[header]);
-        if let [first, below @ ..] = &records[header + 1..]
-            && units::are_units(first, below, options, |cell| self.is_deliberate(cell))
-        {
-            // The types of an existing table decide whether it is a bad row.
-            self.units_line = (table.is_none() || options.units.is_some()).then_some(first.line);
+        // The types of an existing table decide whether units are bad rows.
+        if table.is_none() || options.units.is_some() {
+            self.units_lines = units::lines(&records[header + 1..], options, |cell| self.is_deliberate(cell));
         }
         Ok(self)
     }

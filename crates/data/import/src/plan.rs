@@ -146,9 +146,14 @@ impl Plan {
         if self.options.repeated_headers == Some(Treatment::Skip) && repeated_headers > 0 {
             self.notes.push(format!("repeated headers skipped: {repeated_headers}"));
         }
-        let units =
-            self.layout().and_then(|layout| layout.units_line).filter(|_| self.options.units == Some(Treatment::Skip));
-        self.notes.extend(units.map(|line| format!("skipped the units on line {line}")));
+        if self.options.units == Some(Treatment::Skip)
+            && let Some(lines) = self.layout().and_then(|layout| layout.units_lines.clone())
+        {
+            self.notes.push(match lines.into_inner() {
+                (first, last) if first == last => format!("skipped the units on line {first}"),
+                (first, last) => format!("skipped the units on lines {first} to {last}"),
+            });
+        }
         if self.options.totals == Some(Treatment::Skip) {
             let Totals { inner, last, has_footer } = &self.totals;
             let footer = if *has_footer { ", and the footer below them" } else { "" };
@@ -165,7 +170,7 @@ impl Plan {
 
     fn is_units(&self, record: &Record) -> bool {
         self.options.units != Some(Treatment::Load)
-            && self.layout().is_some_and(|layout| layout.units_line == Some(record.line))
+            && self.layout().and_then(|layout| layout.units_lines.as_ref()).is_some_and(|it| it.contains(&record.line))
     }
 
     /// Why a record seems to be no data, and what the user has decided for such records.

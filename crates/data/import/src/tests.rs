@@ -152,6 +152,29 @@ fn a_row_of_units_needs_a_flag() {
 }
 
 #[test]
+fn several_rows_of_units_need_the_same_flag() {
+    let with = |units| Options { units: Some(units), ..Options::default() };
+    for units in
+        [",kg,EUR\n,net,gross", "text,kg,EUR\nlabel,net,gross", ",kg,\n\n,,gross", ",kg,EUR\n,-,-\nitem,net,gross"]
+    {
+        for count in [1, 2, 30] {
+            let text = format!("name,weight,price\n{units}\n{}", "saw,1.5,20\n".repeat(count));
+            assert!(read(&text).starts_with("line 2: it looks like a row of units (choose with --units"), "{text}");
+            let rows = format!("name text|weight numeric|price bigint{}", "\nsaw|1.5|20".repeat(count));
+            assert_eq!(read_with(text.as_bytes(), &with(Treatment::Skip), None), rows);
+        }
+    }
+    let text = b"weight,price\nkg,EUR\nnet,gross\n2,35\n";
+    assert_eq!(read_with(text, &with(Treatment::Load), None), "weight text|price text\nkg|EUR\nnet|gross\n2|35");
+    let notes = with_source(text, |source| Plan::of(source, &with(Treatment::Skip), None).unwrap().notes);
+    assert_eq!(notes, ["skipped the units on lines 2 to 3"]);
+    let text = b"name,weight\n,kg\nsaw,heavy\naxe,2\n";
+    assert!(read(text).starts_with("line 2: it looks like a row of units"));
+    assert_eq!(read_with(text, &with(Treatment::Skip), None), "name text|weight text\nsaw|heavy\naxe|2");
+    assert!(read("code\nA\nB\nC\nD\nE\nF\n7\n").starts_with("code text\nA\n"));
+}
+
+#[test]
 fn malformed_bytes_are_never_replaced() {
     let utf16 =
         |units: &[u16]| Vec::from_iter([0xfeff, 97, 10].iter().chain(units).flat_map(|unit| unit.to_le_bytes()));

@@ -1,18 +1,46 @@
-//! Finds a row of units, such as `kg` and `EUR`, directly below the header.
+//! Finds the rows of units, such as `kg` and `EUR`, directly below the header.
+
+use std::ops::RangeInclusive;
 
 use crate::{Cell, Options, Record, date, number};
 
 /// What people write for a missing value.
 const MISSING: [&str; 10] = ["-", "–", "?", "n/a", "na", "nan", "none", "null", "unknown", "\\N"];
 
-/// True if the record has mostly words in the columns whose values `below` it are numbers or dates. One word is enough if it leaves
-/// all other columns empty.
-pub(crate) fn are_units(
+/// More rows of words than this are data.
+const ROWS_MAX: usize = 5;
+
+/// A row that looks like units.
+struct Units {
+    words: usize,
+    /// It also fills a column of text.
+    is_named: bool,
+}
+
+/// The lines of units with which `rows` begin. Each is compared with the rows below the last, because the words of the others
+/// would hide that a column has numbers.
+pub(crate) fn lines(
+    rows: &[Record],
+    options: &Options,
+    is_deliberate: impl Fn(&Cell) -> bool,
+) -> Option<RangeInclusive<u64>> {
+    let units = (1..=ROWS_MAX.min(rows.len())).rev().find_map(|count| {
+        let (top, below) = rows.split_at(count);
+        top.iter().map(|row| as_units(row, below, options, &is_deliberate)).collect::<Option<Vec<_>>>()
+    })?;
+    // Below units without a name, a row with a name and only one word is more likely data.
+    let last = units.iter().rposition(|row| units[0].is_named || !row.is_named || row.words > 1)?;
+    Some(rows[0].line..=rows[last].line)
+}
+
+/// `None` unless the record has mostly words in the columns whose values `below` it are numbers or dates. One word is enough if it
+/// leaves all other columns empty.
+fn as_units(
     record: &Record,
     below: &[Record],
     options: &Options,
     is_deliberate: impl Fn(&Cell) -> bool,
-) -> bool {
+) -> Option<Units> {
     let is_null = |cell: &Cell| cell.is_blank() || options.nulls.contains(&cell.text);
     let is_missing = |cell: &Cell| is_null(cell) || MISSING.iter().any(|it| cell.text.trim().eq_ignore_ascii_case(it));
     let values =
@@ -33,7 +61,8 @@ pub(crate) fn are_units(
     };
     let (words, others): (Vec<_>, Vec<_>) = measured.into_iter().partition(is_word);
     let lacks_name = !is_named && (0..record.cells.len()).any(|it| !has_measures(it) && values(it).next().is_some());
-    words.len() > others.iter().filter(|(_, cell)| !lacks_name && is_measure(cell)).count()
+    let measures = others.iter().filter(|(_, cell)| !lacks_name && is_measure(cell)).count();
+    (words.len() > measures).then_some(Units { words: words.len(), is_named })
 }
 
 fn is_measure(cell: &Cell) -> bool {

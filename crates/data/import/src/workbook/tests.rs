@@ -186,6 +186,16 @@ fn a_format_pads_a_code_and_makes_no_date_of_a_unit() {
 }
 
 #[test]
+fn two_rows_of_units_need_a_flag() {
+    let rows =
+        [row(1, &["Weight", "Price"]), row(2, &["kg", "EUR"]), row(3, &["net", "gross"]), row(4, &["0:2", "0:35"])];
+    let file = workbook(&rows.concat(), "");
+    assert!(read(&file).starts_with("line 2: it looks like a row of units"), "{}", read(&file));
+    let options = Options { units: Some(Treatment::Skip), ..Options::default() };
+    assert_eq!(read_with(&file, &options, None), "weight bigint|price bigint\n2|35");
+}
+
+#[test]
 fn numbers_with_different_units_need_a_flag() {
     let file = workbook(&[row(1, &["w"]), row(2, &["8:500"]), row(3, &["0:1"]), row(4, &["6:2"])].concat(), "");
     assert!(read(&file).starts_with("line 4, column w: 2 would lose its unit kg"), "{}", read(&file));
