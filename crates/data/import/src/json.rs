@@ -1,4 +1,6 @@
 //! Splits JSON text into its members or elements. Each keeps its spelling, which the type `json` preserves.
+//!
+//! `RawValue` is not used, because its feature lets a special key bypass the depth limit of every `Value` in the program.
 
 use serde::de::IgnoredAny;
 use serde_json::{Deserializer, Value};

@@ -616,6 +616,7 @@ fn narrow_rows_above_a_wider_line_are_not_taken_for_titles() {
 fn a_json_array_is_read_to_its_end() {
     assert_eq!(read(r#"[{"a":"],\"\\"},{"a":"{"}]"#), "a text\n],\"\\\n{");
     assert_eq!(read_with(b" [ ]\n", &Options::default(), Some(&[column("a", Kind::Text)])), "");
+    assert_eq!(read("[{\"a\":1}\n,{\"a\":2},\n]"), "a bigint\n1\n2");
     assert_eq!(read("[id],[name]\n1,a\n"), "id bigint|name text\n1|a");
     for (text, problem) in [
         (r#"[{"a":1},{"a":2}"#, "line 1: the JSON array is not closed"),
@@ -626,6 +627,12 @@ fn a_json_array_is_read_to_its_end() {
     ] {
         assert!(read(text).starts_with(problem), "{text}: {}", read(text));
     }
+}
+
+#[test]
+fn no_key_makes_the_json_parser_read_a_string_as_a_document() {
+    let object = r#"{"$serde_json::private::RawValue":"1"}"#;
+    assert!(!crate::json::are_equal(object, "1"), "a crate has enabled the feature raw_value of serde_json");
 }
 
 #[test]
