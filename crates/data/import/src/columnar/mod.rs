@@ -1,7 +1,8 @@
 //! Parquet files.
 //!
-//! Records are assembled from the columns here, because the `parquet` crate's own row reader panics on intervals and
-//! truncates `INT96` timestamps.
+//! Records are assembled from the columns here, because both readers of the `parquet` crate fail on valid files. Its row reader
+//! panics on intervals and truncates `INT96` timestamps. Its Arrow reader drops the months of an interval, keeps either the
+//! range or the nanoseconds of an `INT96`, and can overflow the stack on deeply nested lists.
 
 mod arrow_types;
 mod conventions;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use parquet::data_type::{ByteArrayType, DataType, Int32Type, Int64Type, Int96, Int96Type};
+use parquet::data_type::{ByteArrayType, DataType, FixedLenByteArrayType, Int32Type, Int64Type, Int96, Int96Type};
 use parquet::file::metadata::KeyValue;
 use parquet::file::writer::SerializedFileWriter;
 use parquet::schema::parser::parse_message_type;
@@ -101,6 +101,23 @@ fn nested_values_become_json_and_old_lists_become_arrays() {
 }
 
 #[test]
+fn old_lists_may_hold_maps_and_lists() {
+    let maps = "required group v (LIST) { repeated group array (MAP) { \
+        repeated group map (MAP_KEY_VALUE) { required int32 key; required int32 value; } } }";
+    assert_eq!(nested(maps, &[(&[1], &[2], &[0]), (&[7], &[2], &[0])]), "v jsonb\n[{\"1\":7}]");
+    let lists =
+        "required group v (LIST) { repeated group array (LIST) { repeated group bag { optional int32 array; } } }";
+    assert_eq!(nested(lists, &[(&[7], &[3, 2], &[0, 2])]), "v jsonb\n[[7,null]]");
+}
+
+#[test]
+fn a_list_may_be_nested_to_the_limit() {
+    let lists = "required group element (LIST) { repeated group list { ".repeat(99);
+    let schema = format!("{lists} required int32 element; {}", "} } ".repeat(99));
+    assert!(nested(&schema, &[(&[7], &[99], &[0])]).ends_with(&format!("\n{}7{}", "[".repeat(99), "]".repeat(99))));
+}
+
+#[test]
 fn a_schema_may_be_wide_but_not_deep() {
     // The library's writer recurses too, so the footer is encoded by hand. Its schema has 2^17 groups and one integer.
     let groups = b"\x35\x00\x18\x01g\x15\x02\x00".repeat(1 << 17);
@@ -196,6 +213,28 @@ fn an_int96_is_an_instant_for_spark_and_for_a_column_with_a_zone() {
     assert!(read(file("other", 1)).contains("--accept rounding"));
     let table = [TableColumn { shape: Shape::Timestamp, ..column("at", Kind::TimestampTz) }];
     assert!(read_with(&file("other", 0), &Options::default(), Some(&table)).ends_with("00:00:00+00"));
+}
+
+#[test]
+fn intervals_long_decimals_half_floats_and_late_timestamps_keep_their_values() {
+    let fixed =
+        |schema: &str, bytes: Vec<u8>| read(with_metadata::<FixedLenByteArrayType>(schema, &[bytes.into()], "", ""));
+    let interval = [14_u32, 3, 4].map(u32::to_le_bytes).concat();
+    assert!(
+        fixed("required fixed_len_byte_array(12) v (INTERVAL);", interval).ends_with("14 months 3 days 4 milliseconds")
+    );
+    assert_eq!(fixed("required fixed_len_byte_array(40) v (DECIMAL(90,2));", vec![0xff; 40]), "v numeric(90,2)\n-0.01");
+    assert_eq!(fixed("required fixed_len_byte_array(2) v (FLOAT16);", vec![0, 0xbe]), "v real\n-1.5");
+    let late = with_metadata::<Int96Type>("required int96 at;", &[Int96::from(vec![1_000, 0, 5_373_484])], "", "");
+    assert_eq!(read(late), "at timestamp\n9999-12-31 00:00:00.000001");
+}
+
+#[test]
+fn a_damaged_arrow_schema_is_refused() {
+    for entry in ["no base64", "", "/////wgAAAD/////AAAAAA=="] {
+        let file = with_metadata::<Int64Type>("required int64 n;", &[1], "ARROW:schema", entry);
+        assert_eq!(read(file), "the Arrow schema of the Parquet file is damaged");
+    }
 }
 
 #[test]
