@@ -1,7 +1,9 @@
 //! The scalar types of Parquet: the SQL type of each, and its values in PostgreSQL's text forms.
 
+use half::f16;
 use jiff::civil::DateTime;
 use jiff::{SignedDuration, civil};
+use num_bigint::BigInt;
 use parquet::basic::{ConvertedType, LogicalType, TimeUnit, Type as Physical};
 use parquet::schema::types::Type;
 
@@ -199,7 +201,7 @@ impl Scalar {
         Some(match (self, bytes.as_chunks::<4>()) {
             (Scalar::Text | Scalar::Json, _) => std::str::from_utf8(bytes).ok()?.to_owned(),
             (Scalar::Decimal { scale, .. }, _) if bytes.len() <= PRECISION_MAX as usize => decimal_text(bytes, scale),
-            (Scalar::Float16, _) => float_text(&half_to_single(u16::from_le_bytes(bytes.try_into().ok()?))),
+            (Scalar::Float16, _) => float_text(&f16::from_le_bytes(bytes.try_into().ok()?).to_f32()),
             (Scalar::Interval, ([months, days, millis], [])) => {
                 let [months, days, millis] = [months, days, millis].map(|part| i32::from_le_bytes(*part));
                 format!("{months} months {days} days {} milliseconds", millis as u32)
@@ -218,17 +220,6 @@ fn float_text(value: &impl std::fmt::Debug) -> String {
     format!("{value:?}").replace("inf", "Infinity")
 }
 
-fn half_to_single(bits: u16) -> f32 {
-    let (exponent, fraction) = (i32::from(bits >> 10 & 0x1f), f32::from(bits & 0x3ff));
-    let magnitude = match exponent {
-        0 => fraction * 2_f32.powi(-24),
-        31 if fraction == 0.0 => f32::INFINITY,
-        31 => f32::NAN,
-        _ => (1024.0 + fraction) * 2_f32.powi(exponent - 25),
-    };
-    if bits >> 15 == 1 { -magnitude } else { magnitude }
-}
-
 fn timestamp_text(since_epoch: SignedDuration, is_utc: bool) -> Option<String> {
     moment_text(since_epoch, |time| format!(" {time}{}", if is_utc { "+00" } else { "" }))
 }
@@ -243,26 +234,10 @@ fn moment_text(since_epoch: SignedDuration, time_text: impl Fn(civil::Time) -> S
 
 /// `bytes` is the unscaled value in big-endian two's complement.
 fn decimal_text(bytes: &[u8], scale: i32) -> String {
-    let is_negative = bytes.first().is_some_and(|byte| byte & 0x80 != 0);
-    // The decimal digits of the magnitude, lowest first.
-    let mut digits: Vec<u8> = Vec::new();
-    let mut multiply_and_add = |factor: u32, mut carry: u32| {
-        for digit in &mut digits {
-            carry += u32::from(*digit) * factor;
-            (*digit, carry) = ((carry % 10) as u8, carry / 10);
-        }
-        while carry > 0 {
-            digits.push((carry % 10) as u8);
-            carry /= 10;
-        }
-    };
-    bytes.iter().for_each(|byte| multiply_and_add(256, (if is_negative { !byte } else { *byte }).into()));
-    multiply_and_add(1, is_negative.into());
-    let scale = scale.max(0) as usize;
-    digits.resize(digits.len().max(scale + 1), 0);
-    let mut text: String = digits.iter().rev().map(|digit| char::from(b'0' + digit)).collect();
+    let (unscaled, scale) = (BigInt::from_signed_bytes_be(bytes), scale.max(0) as usize);
+    let mut text = format!("{:01$}", unscaled.magnitude(), scale + 1);
     if scale > 0 {
         text.insert(text.len() - scale, '.');
     }
-    if is_negative { format!("-{text}") } else { text }
+    if unscaled < BigInt::ZERO { format!("-{text}") } else { text }
 }
