@@ -74,7 +74,7 @@ fn option(written: &ast::Definition) -> SqlResult<(String, String)> {
 }
 
 fn dictionary(template: Template, options: Vec<(String, String)>) -> SqlResult<Arc<Definition>> {
-    functions::Dictionary::new(template, &options, types::OrderVersion::V2)?;
+    functions::Dictionary::new(template, &options, types::text_search::Rules::NEWEST)?;
     Ok(Arc::new(Definition::Dictionary { template, options }))
 }
 

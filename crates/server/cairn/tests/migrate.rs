@@ -162,7 +162,10 @@ fn the_check_names_each_table_that_cannot_be_read() {
         assert!(report.contains(problem) && !report.contains("cannot read public.sound"), "{report}");
     }
     psql(&url, "ALTER ROLE admin BYPASSRLS; DELETE FROM latin");
-    operator.prints(&format!("{check} --accept 'DATABASE CTYPE'"), "the database can be migrated");
+    let check = format!("{check} --accept 'DATABASE CTYPE'");
+    operator.prints(&check, "the database can be migrated");
+    psql(&url, "CREATE EXTENSION citext");
+    operator.prints(&format!("! {check}"), "LETTERS citext");
 }
 
 #[test]

@@ -26,8 +26,8 @@ impl Definitions for Functions {
         self.scoped().text_search(oid)
     }
 
-    fn order_version(&self) -> types::OrderVersion {
-        self.scoped().order_version()
+    fn text_search_rules(&self) -> types::text_search::Rules {
+        self.scoped().text_search_rules()
     }
 
     fn type_name(&self, oid: Oid) -> Option<String> {

@@ -163,6 +163,10 @@ async fn only_ascii_has_a_case_under_the_ctype_c() {
             .await;
         cluster.run("INSERT INTO word VALUES ('éa')").await;
         assert_eq!(cluster.run(CASE).await, "éA|éA|f|f|é_|\"default\"|0", "{name}");
+        let search =
+            "SELECT to_tsvector('simple', 'École—Über «x» a-é1 €5 <é>z</é> É.txt'), to_tsquery('french', 'Écoles')";
+        let lexemes = "'a':4 'a-é1':3 'txt':11 'z':8 '«x»':2 'É':10 'École—Über':1 'é':7,9 'é1':5 '€5':6|'Écol'";
+        assert_eq!(cluster.run(search).await, lexemes, "{name}");
     }
 }
 

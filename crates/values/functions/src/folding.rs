@@ -3,7 +3,8 @@
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use sqlstate::{SqlError, SqlResult};
-use types::{BuiltIn, Datum, Definitions, Environment, EvalContext, OrderVersion};
+use types::text_search::Rules;
+use types::{BuiltIn, Datum, Definitions, Environment, EvalContext};
 
 use crate::Expr;
 
@@ -15,12 +16,10 @@ impl Expr {
     /// or depends on a setting although PostgreSQL declares it immutable, as `quote_ident` does. Text search is folded
     /// where all databases give the same result.
     pub fn fold(&self) -> Option<Datum> {
-        let first = Folding { version: OrderVersion::V1, ..Folding::default() };
+        let first = Folding::new(Rules::NEWEST);
         let value = self.fold_in(&first)?;
-        if !first.needs_version.load(Ordering::Relaxed) {
-            return Some(value);
-        }
-        self.fold_in(&Folding { version: OrderVersion::V2, ..Folding::default() }).filter(|it| it.is_identical(&value))
+        let agrees = |rules| self.fold_in(&Folding::new(rules)).is_some_and(|it| it.is_identical(&value));
+        (!first.needs_rules.load(Ordering::Relaxed) || Rules::OTHERS.into_iter().all(agrees)).then_some(value)
     }
 
     fn fold_in(&self, folding: &Folding) -> Option<Datum> {
@@ -29,12 +28,17 @@ impl Expr {
     }
 }
 
-#[derive(Default)]
 struct Folding {
     checks: AtomicUsize,
     needs_session: AtomicBool,
-    version: OrderVersion,
-    needs_version: AtomicBool,
+    rules: Rules,
+    needs_rules: AtomicBool,
+}
+
+impl Folding {
+    fn new(rules: Rules) -> Folding {
+        Folding { checks: 0.into(), needs_session: false.into(), rules, needs_rules: false.into() }
+    }
 }
 
 impl Environment for Folding {
@@ -48,9 +52,9 @@ impl Environment for Folding {
         &BuiltIn
     }
 
-    fn text_search_version(&self) -> OrderVersion {
-        self.needs_version.store(true, Ordering::Relaxed);
-        self.version
+    fn text_search_rules(&self) -> Rules {
+        self.needs_rules.store(true, Ordering::Relaxed);
+        self.rules
     }
 
     fn setting(&self, _: &str) -> Option<String> {

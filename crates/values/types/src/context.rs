@@ -91,9 +91,8 @@ pub trait Environment: Send + Sync {
         &BuiltIn
     }
 
-    /// The version of the text search parser and the stemmers.
-    fn text_search_version(&self) -> crate::OrderVersion {
-        self.definitions().order_version()
+    fn text_search_rules(&self) -> crate::text_search::Rules {
+        self.definitions().text_search_rules()
     }
 
     /// The settings and the environment with which the statement began, if it has changed them since.

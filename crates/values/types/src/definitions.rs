@@ -5,9 +5,7 @@
 
 use std::sync::Arc;
 
-use crate::{
-    Attribute, DomainConstraints, Oid, OrderVersion, RANGE_TYPES, RecordColumns, SqlType, TypeShape, UserType,
-};
+use crate::{Attribute, DomainConstraints, Oid, RANGE_TYPES, RecordColumns, SqlType, TypeShape, UserType};
 
 pub trait Definitions: Send + Sync {
     /// A user-defined type that is not an array. Output calls this for each enum or composite value, so it must be cheap.
@@ -22,9 +20,9 @@ pub trait Definitions: Send + Sync {
         None
     }
 
-    /// The version of the database. Without a database it is the newest.
-    fn order_version(&self) -> OrderVersion {
-        OrderVersion::V2
+    /// Those of the database. Without a database they are the newest.
+    fn text_search_rules(&self) -> crate::text_search::Rules {
+        crate::text_search::Rules::NEWEST
     }
 
     /// PostgreSQL's `format_type`: [`crate::format_type`] for all types.

@@ -29,7 +29,8 @@ pub(super) fn select(mut oids: Renumbering<'_>, scope: &TableScope) -> SqlResult
     if defaults[0] != defaults[1] || oids.source.order_version(root.database) != version {
         tables.iter().try_for_each(|table| check_independent_of_collation(table, defaults, version))?;
     }
-    if oids.source.order_version(root.database) != version {
+    let letters_differ = oids.source.has_ascii_ctype(root.database) != oids.target.has_ascii_ctype(schema.database);
+    if letters_differ || oids.source.order_version(root.database) != version {
         tables.iter().try_for_each(check_without_text_search)?;
     }
     let objects = statistics_objects(&oids, &tables, scope, schema.oid);
@@ -82,10 +83,10 @@ fn check_independent_of_collation(
     check_types(table, is_affected, "another collation")
 }
 
-/// Stored lexemes come from the parser and the stemmers of their database, and the queries of another version could miss them.
+/// Stored lexemes come from the parser and the stemmers of their database, and the queries of another one could miss them.
 fn check_without_text_search(table: &TableDescriptor) -> SqlResult<()> {
     const TYPES: [SqlType; 4] = [SqlType::TSVECTOR, SqlType::TSQUERY, SqlType::REGCONFIG, SqlType::REGDICTIONARY];
-    check_types(table, |ty| TYPES.contains(&ty.element().unwrap_or(ty).base()), "another version of text search")
+    check_types(table, |ty| TYPES.contains(&ty.element().unwrap_or(ty).base()), "other rules for text search")
 }
 
 /// Fails if a column or a stored expression has a type that the `difference` between two databases affects.

@@ -275,8 +275,10 @@ fn composite(oid: Oid, table: &TableDescriptor) -> Arc<UserType> {
 }
 
 impl Definitions for CatalogDefinitions<'_> {
-    fn order_version(&self) -> types::OrderVersion {
-        self.catalog.order_version(self.path.database)
+    fn text_search_rules(&self) -> types::text_search::Rules {
+        let (catalog, database) = (self.catalog, self.path.database);
+        let (version, has_ascii_ctype) = (catalog.order_version(database), catalog.has_ascii_ctype(database));
+        types::text_search::Rules { version, has_ascii_ctype }
     }
 
     fn user_type(&self, oid: Oid) -> Option<Arc<UserType>> {

@@ -88,7 +88,15 @@ pub async fn differences(source: &Peer, target: &Peer) -> Result<Vec<Difference>
     let difference = |(subject, [wanted, present]): (&str, [String; 2])| {
         Difference::of_property(subject.to_owned(), Some(wanted), Some(present))
     };
-    Ok(differing.map(difference).collect())
+    let mut differences: Vec<Difference> = differing.map(difference).collect();
+    if is_ascii {
+        let query = "SELECT extname FROM pg_extension WHERE extname IN ('citext', 'pg_trgm') ORDER BY 1";
+        for [name] in source.rows(query).await? {
+            let [wanted, present] = ["only ASCII", "all"].map(|letters| format!("it knows {letters} letters"));
+            differences.push(Difference::of_property(format!("LETTERS {name}"), Some(wanted), Some(present)));
+        }
+    }
+    Ok(differences)
 }
 
 /// Says what is stored or computed in another way in Cairn.

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 
-use crate::Oid;
 use crate::table::{Fields, Rows};
+use crate::{Oid, OrderVersion};
 
 /// The dictionary of the extension unaccent.
 pub const UNACCENT_DICTIONARY: Oid = Oid(9806);
@@ -18,6 +18,21 @@ const OTHER_TOKENS: [i32; 13] = [3, 4, 5, 6, 7, 8, 9, 15, 18, 19, 20, 21, 22];
 
 /// The languages for which PostgreSQL has a list of stop words.
 const WITH_STOP_WORDS: &str = "danish dutch english finnish french german hungarian italian nepali norwegian portuguese russian spanish swedish turkish";
+
+/// How a database splits text into lexemes. That never changes, because lexemes are stored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Rules {
+    /// It chooses the parser and the stemmers.
+    pub version: OrderVersion,
+    /// Under the `LC_CTYPE` "C", each character outside ASCII is a letter without case.
+    pub has_ascii_ctype: bool,
+}
+
+impl Rules {
+    pub const NEWEST: Rules = Rules { version: OrderVersion::V2, has_ascii_ctype: false };
+    pub const OTHERS: [Rules; 2] =
+        [Rules { version: OrderVersion::V1, ..Rules::NEWEST }, Rules { has_ascii_ctype: true, ..Rules::NEWEST }];
+}
 
 /// The dictionaries of each token type, in the order in which they are consulted. Sorted by token type.
 pub type Mappings = Vec<(i32, Vec<Oid>)>;

@@ -7,8 +7,8 @@ use sqlstate::{SqlError, SqlResult};
 use types::modules::text_search::lexeme;
 use types::modules::text_search::query::{Node, Operator, Term};
 use types::modules::text_search::vector::{Entry, Position, TsVector};
-use types::text_search::{self, Definition};
-use types::{Datum, EvalContext, Oid, OrderVersion, SqlType};
+use types::text_search::{self, Definition, Rules};
+use types::{Datum, EvalContext, Oid, SqlType};
 
 use super::dictionary::{self, Dictionary, Outcome};
 use super::parser::{Token, tokenize};
@@ -17,7 +17,7 @@ pub(super) struct Config {
     definition: Arc<Definition>,
     /// Each dictionary that the mappings name.
     dictionaries: Vec<(Oid, Dictionary)>,
-    version: OrderVersion,
+    rules: Rules,
 }
 
 /// The value of `default_text_search_config`.
@@ -48,11 +48,11 @@ impl Config {
                 dictionaries.push((oid, Dictionary::by_oid(oid, ctx)?));
             }
         }
-        Ok(Config { definition, dictionaries, version: ctx.environment.text_search_version() })
+        Ok(Config { definition, dictionaries, rules: ctx.environment.text_search_rules() })
     }
 
     pub fn tokens<'t>(&self, text: &'t str) -> Vec<Token<'t>> {
-        tokenize(text, self.version)
+        tokenize(text, self.rules)
     }
 
     /// The dictionaries that receive the token, in their order.

@@ -4,7 +4,7 @@ use std::sync::{Arc, LazyLock};
 
 use sqlstate::{SqlError, SqlResult};
 use types::table::{Rows, StaticMap};
-use types::text_search::{self, Definition, Template};
+use types::text_search::{self, Definition, Rules, Template};
 use types::{Datum, EvalContext, Oid, OrderVersion, SqlType, letter_case};
 
 use super::stemmer::Stemmer;
@@ -29,6 +29,7 @@ pub struct Dictionary {
     stop_words: &'static [&'static str],
     /// When false, it recognises only its stop words.
     accepts: bool,
+    rules: Rules,
 }
 
 /// What a dictionary makes of a token that it recognises.
@@ -51,9 +52,9 @@ pub(super) fn missing(kind: &str, oid: Oid) -> SqlError {
 
 impl Dictionary {
     /// Fails if the options do not suit the template.
-    pub fn new(template: Template, options: &[(String, String)], version: OrderVersion) -> SqlResult<Dictionary> {
+    pub fn new(template: Template, options: &[(String, String)], rules: Rules) -> SqlResult<Dictionary> {
         let invalid = |message: String| Err(SqlError::invalid_parameter(message));
-        let mut dictionary = Dictionary { template, stemmer: None, stop_words: &[], accepts: true };
+        let mut dictionary = Dictionary { template, stemmer: None, stop_words: &[], accepts: true, rules };
         for (position, (name, value)) in options.iter().enumerate() {
             if options[..position].iter().any(|(earlier, _)| earlier == name) {
                 return invalid(format!("multiple {name} parameters"));
@@ -61,7 +62,7 @@ impl Dictionary {
             match (template, name.as_str()) {
                 (Template::Simple | Template::Snowball, "stopwords") => dictionary.stop_words = stop_words(value)?,
                 (Template::Simple, "accept") => dictionary.accepts = accepts(value)?,
-                (Template::Snowball, "language") => dictionary.stemmer = Some(stemmer(value, version)?),
+                (Template::Snowball, "language") => dictionary.stemmer = Some(stemmer(value, rules.version)?),
                 (Template::Unaccent, "rules") if value == "unaccent" => {}
                 (Template::Unaccent, "rules") => {
                     return Err(SqlError::not_supported(format!("the rules file \"{value}\"")));
@@ -79,7 +80,7 @@ impl Dictionary {
     pub(super) fn by_oid(oid: Oid, ctx: &EvalContext<'_>) -> SqlResult<Dictionary> {
         match definition(oid, ctx).as_deref() {
             Some(Definition::Dictionary { template, options }) => {
-                Dictionary::new(*template, options, ctx.environment.text_search_version())
+                Dictionary::new(*template, options, ctx.environment.text_search_rules())
             }
             _ => Err(missing("dictionary", oid)),
         }
@@ -90,7 +91,7 @@ impl Dictionary {
         if self.template == Template::Unaccent {
             return Some(unaccent(token)).filter(|plain| plain != token).map(Outcome::Filtered);
         }
-        let word = letter_case::lower(token);
+        let word = if self.rules.has_ascii_ctype { token.to_ascii_lowercase() } else { letter_case::lower(token) };
         Some(match &self.stemmer {
             _ if word.is_empty() || self.stop_words.binary_search(&&word[..]).is_ok() => Outcome::StopWord,
             _ if !self.accepts => return None,

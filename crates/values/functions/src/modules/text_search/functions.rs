@@ -134,7 +134,7 @@ fn unaccent(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
 fn tokens(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Rows> {
     check_parser(args[0])?;
     let row = |token: parser::Token<'_>| vec![Datum::Int4(token.kind as i32), Datum::text(token.text)];
-    let tokens = parser::tokenize(FromDatum::from_datum(args[1])?, call.ctx.environment.text_search_version());
+    let tokens = parser::tokenize(FromDatum::from_datum(args[1])?, call.ctx.environment.text_search_rules());
     Ok(rows(tokens.into_iter().map(row).collect()))
 }
 

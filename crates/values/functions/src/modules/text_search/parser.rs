@@ -7,6 +7,7 @@ mod version_1;
 mod version_2;
 
 use types::OrderVersion;
+use types::text_search::Rules;
 
 /// The discriminants are the token ids of `ts_token_type`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,6 +67,7 @@ pub(super) const KIND_NAMES: [(&str, &str); 23] = [
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Token<'a> {
     pub kind: Kind,
+    /// A slice of the parsed text.
     pub text: &'a str,
 }
 
@@ -90,11 +92,22 @@ pub fn token_type(alias: &str) -> Option<i32> {
     (1..).zip(KIND_NAMES).find(|(_, (name, _))| *name == alias).map(|(id, _)| id)
 }
 
-pub(super) fn tokenize(text: &str, version: OrderVersion) -> Vec<Token<'_>> {
-    match version {
+pub(super) fn tokenize(text: &str, rules: Rules) -> Vec<Token<'_>> {
+    match rules.version {
         OrderVersion::V1 => version_1::tokenize(text),
+        OrderVersion::V2 if rules.has_ascii_ctype && !text.is_ascii() => tokenize_as_letters(text),
         OrderVersion::V2 => version_2::tokenize(text),
     }
+}
+
+/// Parses a copy in which a letter of the same length stands for each character outside ASCII.
+fn tokenize_as_letters(text: &str) -> Vec<Token<'_>> {
+    let letters: String = text.chars().map(|c| [c, 'é', 'あ', '𠀀'][c.len_utf8() - 1]).collect();
+    let original = |token: Token<'_>| {
+        let start = token.text.as_ptr().addr() - letters.as_ptr().addr();
+        Token { kind: token.kind, text: &text[start..start + token.text.len()] }
+    };
+    version_2::tokenize(&letters).into_iter().map(original).collect()
 }
 
 fn push_parts<'a>(tokens: &mut Vec<Token<'a>>, whole: Token<'a>) {
@@ -102,9 +115,10 @@ fn push_parts<'a>(tokens: &mut Vec<Token<'a>>, whole: Token<'a>) {
         let (host, path) = whole.text.split_at(whole.text.find('/').expect("a URL has a path"));
         return tokens.extend([Token { kind: Kind::Host, text: host }, Token { kind: Kind::UrlPath, text: path }]);
     }
-    for (number, text) in whole.text.split('-').enumerate() {
-        tokens.extend((number > 0).then_some(Token { kind: Kind::Blank, text: "-" }));
+    for part in whole.text.split_inclusive('-') {
+        let (text, hyphen) = part.split_at(part.trim_end_matches('-').len());
         tokens.push(Token { kind: classify(text, [Kind::AsciiPart, Kind::Part, Kind::NumPart]), text });
+        tokens.extend((!hyphen.is_empty()).then_some(Token { kind: Kind::Blank, text: hyphen }));
     }
 }
 
