@@ -79,6 +79,17 @@ async fn values_of_type_oid_follow_their_objects_unless_they_may_be_numbers() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_name_in_a_row_literal_follows_its_object() {
+    let mut cluster = Cluster::start(1, &ExternalDir::in_memory()).await;
+    let objects = "CREATE TABLE t (id int); CREATE TYPE link AS (one regclass, many regclass[]);
+        CREATE VIEW v AS SELECT '(t,{t})'::link AS single, '{\"(t,{t})\"}'::link[] AS list";
+    cluster.run(objects).await;
+    cluster.run("CREATE DATABASE copy TEMPLATE cairn").await;
+    cluster.connect("root", "copy").await;
+    assert_eq!(cluster.run("TABLE v").await, "(t,{t})|{\"(t,{t})\"}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_oid_does_not_reach_an_object_of_another_database() {
     let mut cluster = Cluster::start(1, &ExternalDir::in_memory()).await;
     let objects = "CREATE SEQUENCE s; CREATE TYPE e AS ENUM ('a'); CREATE TABLE t (id int PRIMARY KEY);
