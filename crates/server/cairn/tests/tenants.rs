@@ -115,6 +115,17 @@ fn an_erased_tenant_returns_from_a_backup_or_a_branch() {
 }
 
 #[test]
+fn an_erasure_leaves_no_value_in_the_statistics() {
+    let operator = with_tenants();
+    let url = &operator.node.url;
+    psql(url, "UPDATE person SET friend = NULL; UPDATE person SET email = 'secret' || id WHERE team = 1; ANALYZE");
+    let samples = "SELECT count(*) > 0 FROM pg_stats WHERE concat(most_common_vals, histogram_bounds) LIKE '%secret%'";
+    assert_eq!(psql(url, samples), "t\n");
+    operator.shell("cairn tenant erase 1").unwrap();
+    assert_eq!(psql(url, samples), "f\n");
+}
+
+#[test]
 fn a_dump_does_not_show_the_tenants() {
     let operator = with_tenants();
     let dump = || operator.shell("pg_dump | grep -v restrict | sort").unwrap();

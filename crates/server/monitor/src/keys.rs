@@ -59,8 +59,8 @@ fn values(catalog: &Catalog, table: &Table, index: &IndexDescriptor, mut rest: &
     if index.shard_count().is_some() {
         let label = match rest.strip_prefix(&[keyspace::BUCKET_DIRECTORY]).filter(|_| index.has_directory()) {
             Some(after) => {
-                rest = after;
-                "directory of bucket"
+                let bucket = encoding::take_int(&mut &after[..]);
+                return Vec::from_iter(bucket.map(|bucket| ("directory of bucket".to_owned(), bucket.to_string())));
             }
             None if index.buckets.is_some() => "bucket",
             None => "shard",

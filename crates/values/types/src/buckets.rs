@@ -28,6 +28,11 @@ pub fn of(value: &Datum, count: u32) -> u32 {
     number.rem_euclid(i64::from(count)) as u32
 }
 
+/// A short hash that stands for an encoded value where the value itself must not be kept.
+pub fn fingerprint(encoded: &[u8]) -> [u8; 4] {
+    (lookup3::bytes(encoded, 1) as u32).to_be_bytes()
+}
+
 /// The greatest integer up to `last` that names the bucket.
 pub fn integer_in(last: i64, bucket: u32, count: u32) -> i64 {
     last - i64::from((of(&Datum::Int8(last), count) + count - bucket) % count)

@@ -17,7 +17,7 @@ pub(super) async fn add_pointers(ctx: &Context, snapshot: Snapshot, wanted: Vec<
     let is_private = |pointer: &WantedPointer| ctx.txn().writes().owns(&Span::prefix(Key::from(&pointer.start[..])));
     let (mut missing, shared): (Vec<_>, Vec<_>) = wanted.into_iter().partition(is_private);
     missing.sort_unstable_by(|a, b| a.start.cmp(&b.start));
-    missing.dedup();
+    missing.dedup_by(|a, b| a.start == b.start);
     let unproven = without_keys(ctx, snapshot.without_own_writes(), shared, |pointer| &pointer.entries).await?;
     missing.extend(missing_pointers(ctx, snapshot.without_own_writes(), unproven).await?);
     if missing.is_empty() {
@@ -45,7 +45,7 @@ async fn without_keys(
     prefix: fn(&WantedPointer) -> &[u8],
 ) -> SqlResult<Vec<WantedPointer>> {
     wanted.sort_unstable_by(|a, b| prefix(a).cmp(prefix(b)));
-    wanted.dedup();
+    wanted.dedup_by(|a, b| prefix(a) == prefix(b));
     let spans = wanted.iter().map(|pointer| Span::prefix(Key::from(prefix(pointer)))).collect();
     let spec = ScanSpec { rows_max: 1, ..ScanSpec::new(snapshot, Span::default()) };
     let (mut scans, mut exists) = (SpanScans::new(spec, spans).outside_read_set(), vec![false; wanted.len()]);

@@ -16,6 +16,9 @@ const SNAPSHOT: &str = "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY";
 
 const HISTORY_ENDS: &str = "SELECT date_trunc('second', now() + current_setting('cairn.history_retention')::interval)";
 
+const ANALYZE_MEMBERS: &str =
+    "SELECT 'ANALYZE ' || string_agg(DISTINCT table_id::regclass::text, ', ') FROM cairn.tenant_members";
+
 /// Export, rewind or erase one tenant of a database that has a tenant table
 #[derive(clap::Args)]
 pub struct Arguments {
@@ -84,6 +87,8 @@ async fn erase(tenant: &Tenant) -> Result<(), Failure> {
     let peer = Peer::connect(&tenant.target.config()?, "the erasure").await?;
     let (removed, _) = replace::run(&peer, &tenant.id, None).await?;
     println!("erased {} of tenant {}", counted(removed, "row"), tenant.id);
+    // Statistics keep samples of the values.
+    peer.run(&peer.value(ANALYZE_MEMBERS).await?).await?;
     println!(
         "Their old versions expire at {}, unless a branch, a backup, a change stream or an open transaction holds them.",
         peer.value(HISTORY_ENDS).await?

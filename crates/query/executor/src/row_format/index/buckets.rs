@@ -2,12 +2,12 @@
 //!
 //! ```text
 //! entry      /table/index/bucket/index key …
-//! pointer    /table/index/BUCKET_DIRECTORY/bucket of the value/value/bucket of the entries/transaction    → nothing
+//! pointer    /table/index/BUCKET_DIRECTORY/bucket of the value/hash of the value/bucket of the entries/transaction    → nothing
 //! ```
 //!
 //! The pointers form the *directory*. For each entry whose first value names another bucket than the one that stores it, a pointer
-//! from that value to that bucket exists. A pointer may outlive its entries. It ends with the transaction that wrote it, so that
-//! writers never conflict over one.
+//! from that value to that bucket exists. A pointer may outlive its entries, so it has only a hash of the value: a collision adds a
+//! bucket to a search. It ends with the transaction that wrote it, so that writers never conflict over one.
 
 use catalog::{ColumnId, IndexDescriptor, TableDescriptor, ValueEncoding};
 use keyspace::{BUCKET_DIRECTORY, TxnId, encoding};
@@ -16,7 +16,7 @@ use types::{Datum, SqlType, buckets};
 
 use super::{IndexFormat, not_stored};
 
-/// The bytes of a pointer after its value.
+/// The bytes of a pointer after the hash.
 const POINTER_SUFFIX_BYTES: usize = size_of::<u16>() + size_of::<u64>();
 
 /// Any pointer from one value to one bucket.
@@ -120,9 +120,11 @@ impl IndexFormat {
 
     /// The start of the pointers from a value of the first key part.
     pub fn pointers_from(&self, value: &Datum) -> SqlResult<Vec<u8>> {
-        let mut prefix = self.directory();
+        let (mut prefix, mut encoded) = (self.directory(), Vec::new());
         encoding::put_int(&mut prefix, self.bucket_of(value).map_or(0, i64::from));
-        self.put_columns(std::slice::from_ref(value), &mut prefix).map(|()| prefix)
+        self.put_columns(std::slice::from_ref(value), &mut encoded)?;
+        prefix.extend(buckets::fingerprint(&encoded));
+        Ok(prefix)
     }
 
     /// The pointer that the entry of a table row needs, if any.
