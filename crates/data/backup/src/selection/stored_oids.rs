@@ -274,7 +274,9 @@ impl Finder<'_> {
         }
         parts.truncate(parts.iter().rposition(|part| part.is_replaced).map_or(0, |last| last + 1));
         let is_ordered = matches!(index.method, IndexMethod::BTree | IndexMethod::Hash) && index.exclusion.is_empty();
-        let is_plain = (is_ordered || is_inverted) && !index.method.is_vector() && index.shard_count().is_none();
+        let is_plain = (is_ordered || is_inverted && !index.is_grouped)
+            && !index.method.is_vector()
+            && index.shard_count().is_none();
         (is_plain || parts.is_empty()).then_some(parts)
     }
 

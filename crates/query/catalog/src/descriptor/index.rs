@@ -33,6 +33,8 @@ pub struct IndexDescriptor {
     pub shards: Option<u32>,
     /// Set in the tables of tenants, for the indexes that are stored with the rows. It excludes `shards`.
     pub buckets: Option<Buckets>,
+    /// A GIN index stores its entries by the value of its first column, so that it can join a colocation group.
+    pub is_grouped: bool,
     /// The other storage parameters, as written.
     pub options: Vec<(String, String)>,
     /// The index of the partitioned table to which this one is attached.
@@ -103,6 +105,7 @@ impl IndexDescriptor {
             state: IndexState::Public,
             shards: None,
             buckets: None,
+            is_grouped: false,
             options: Vec::new(),
             parent: None,
             statistics_targets: Vec::new(),
@@ -171,6 +174,12 @@ impl IndexDescriptor {
         self.exclusion.is_empty()
             || self.exclusion.iter().map(is_other).is_sorted()
                 && self.columns.iter().all(|part| !part.descending && !part.nulls_first)
+    }
+
+    /// The first part that an exclusion constraint compares with `=`. The stored keys begin with it.
+    pub fn first_equal_part(&self) -> Option<&IndexColumn> {
+        let is_equality = |oid: Oid| types::operators::by_oid(oid).is_some_and(|operator| operator.name == "=");
+        self.columns.iter().zip(&self.exclusion).find(|(_, oid)| is_equality(**oid)).map(|(part, _)| part)
     }
 
     /// True for a B-tree over plain columns that has an entry for every row.

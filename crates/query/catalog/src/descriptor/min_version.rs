@@ -19,7 +19,7 @@ type Feature = (u32, fn(&TableDescriptor) -> bool);
 const NEW_FEATURES: &[Feature] = &[
     (V10, |table| table.option("ttl_time_zone").is_some()),
     (V10, calls_variant),
-    (V10, |table| table.indexes.iter().any(|index| index.buckets.is_some())),
+    (V10, |table| table.indexes.iter().any(|index| index.buckets.is_some() || index.is_grouped)),
     (V10, |table| table.option(super::VIEW_SETTINGS).is_some()),
 ];
 

@@ -174,7 +174,7 @@ record!(IndexDescriptor {
     1 id, 2 oid, 3 name, 4 unique, 5 primary, 6 columns, 7 include, 8 constraint, 9 state, 10 shards, 11 method,
     12 nulls_not_distinct, 13 expressions, 14 predicate, 15 exclusion, 16 deferrable, 17 initially_deferred, 18 options,
     19 parent, 20 clustered, 21 collation_version, 30 key_format, 31 statistics_targets, 40 without_overlaps,
-    60 marked_invalid, 61 marked_unready, 70 buckets,
+    60 marked_invalid, 61 marked_unready, 70 buckets, 71 is_grouped,
 });
 record!(Tenancy { 1 tenant_table, 2 home, 3 is_direct, 4 buckets, 5 tenant_column });
 record!(Buckets { 1 column, 2 count, 3 has_directory });

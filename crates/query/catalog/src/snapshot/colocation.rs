@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use keyspace::{PlacementRules, RANGE_SPANS_MAX};
 use types::keys::{self, KeyColumn};
-use types::{Collation, Oid, SqlType};
+use types::{Collation, Datum, Oid, SqlType};
 
 use super::Catalog;
 use super::index::IndexKey;
@@ -66,8 +66,11 @@ impl ValueEncoding {
     /// The length of the value with which `bytes` begin. `None` if they end within it.
     pub fn value_len(self, bytes: &[u8]) -> Option<usize> {
         let mut rest = bytes;
-        keys::take(&mut rest, &KeyColumn { ty: self.ty, descending: self.descending, nulls_first: false })?;
-        Some(bytes.len() - rest.len())
+        self.take(&mut rest).map(|_| bytes.len() - rest.len())
+    }
+
+    pub fn take(self, bytes: &mut &[u8]) -> Option<Datum> {
+        keys::take(bytes, &KeyColumn { ty: self.ty, descending: self.descending, nulls_first: false })
     }
 }
 
@@ -86,12 +89,15 @@ impl LeadingColumn {
 
     /// `None` if the keys begin with something else: a shard, a bucket, a term, an expression or a row id.
     fn of_index(table: &TableDescriptor, index: &IndexDescriptor) -> Option<LeadingColumn> {
-        let is_ordered =
-            index.method == IndexMethod::BTree && index.shard_count().is_none() && index.exclusion.is_empty();
-        let part = index.columns.first().filter(|_| is_ordered)?;
+        let (part, descending) = match index.method {
+            _ if index.shard_count().is_some() => return None,
+            _ if !index.exclusion.is_empty() => (index.first_equal_part()?, false),
+            IndexMethod::BTree => index.columns.first().map(|part| (part, part.descending))?,
+            _ => (index.columns.first().filter(|_| index.is_grouped)?, false),
+        };
         let ty = table.column(part.column).filter(|column| !column.hidden)?.ty;
         let ty = part.collation.map_or(ty, |oid| ty.with_collation(Collation::from_oid(oid)));
-        Some(LeadingColumn { column: part.column, encoding: ValueEncoding::new(ty, part.descending) })
+        Some(LeadingColumn { column: part.column, encoding: ValueEncoding::new(ty, descending) })
     }
 }
 

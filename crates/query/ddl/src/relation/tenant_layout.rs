@@ -5,6 +5,7 @@
 
 use catalog::{Buckets, Catalog, IndexColumn, IndexDescriptor, IndexMethod, TableDescriptor, Tenancy};
 use keyspace::IndexId;
+use planner::plan::write::scalar_lead;
 use sqlstate::{SqlError, SqlResult};
 use types::Oid;
 
@@ -52,8 +53,14 @@ pub fn buckets_of(
     index: &IndexDescriptor,
     is_member: &dyn Fn(Oid) -> bool,
 ) -> Option<Buckets> {
-    let is_ordered = matches!(index.method, IndexMethod::BTree | IndexMethod::Hash) && index.exclusion.is_empty();
-    let tenancy = table.tenancy.as_ref().filter(|_| is_ordered && index.shards.is_none() && !index.deferrable)?;
+    let tenancy = table.tenancy.as_ref().filter(|_| index.shards.is_none() && !index.deferrable)?;
+    if !matches!(index.method, IndexMethod::BTree | IndexMethod::Hash) || !index.exclusion.is_empty() {
+        let begins_with_home = match index.first_equal_part() {
+            Some(part) => *part == index.columns[0] && *part == IndexColumn::new(tenancy.home),
+            None => scalar_lead(table, index) == Some(tenancy.home),
+        };
+        return begins_with_home.then(|| at_home(tenancy));
+    }
     let is_plain = |part: &&IndexColumn| part.collation.is_none() && names_bucket(table, part.column);
     let has_home = index.columns.iter().filter(is_plain).any(|part| part.column == tenancy.home);
     let Some(first) = index.columns.first().filter(is_plain).map(|part| part.column).filter(|it| *it != tenancy.home)

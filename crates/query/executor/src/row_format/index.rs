@@ -6,7 +6,7 @@ use std::borrow::Cow;
 
 use catalog::{ColumnId, IndexColumn, IndexDescriptor, TableDescriptor};
 use keyspace::{IndexId, Key, Span, encoding};
-use planner::plan::write::inverted_classes;
+use planner::plan::write::{group_column, inverted_classes};
 use smallvec::{SmallVec, smallvec};
 use sqlstate::{SqlError, SqlResult};
 use types::keys::{self, KeyColumn};
@@ -161,9 +161,10 @@ impl IndexFormat {
 
     /// [`IndexFormat::put_key`] of an inverted index, for the index row that consists of the table row and `term`.
     pub fn put_term_key(&self, out: &mut Vec<u8>, term: &[u8], row: &[Datum]) -> SqlResult<()> {
-        debug_assert!(self.key.len() == 1 && !self.unique);
+        debug_assert!(!self.unique);
         out.extend_from_slice(&self.prefix);
-        let (after_prefix, part) = (out.len(), &self.key[0]);
+        let (after_prefix, (part, group)) = (out.len(), self.key.split_last().expect("an index has a key"));
+        group.iter().try_for_each(|part| put_part(out, &row[part.1], part, &self.part_rules))?;
         // The term has the position of the first key expression, and so is subject to its rule.
         match rule_at(&self.part_rules, part.1) {
             None => keys::put_ascending_bytes(out, term),
@@ -171,6 +172,18 @@ impl IndexFormat {
         }
         self.put_shard(out, after_prefix, self.bucket_of_row(row));
         self.suffix.iter().try_for_each(|part| put_part(out, &row[part.1], part, &self.suffix_rules))
+    }
+
+    /// The column by which an inverted index groups its entries, if it does.
+    pub fn group_column(&self) -> Option<&KeyColumn> {
+        self.key[..self.key.len() - 1].first().map(|(column, _)| column)
+    }
+
+    /// The start of all keys in the group of this one. `None` if the key is malformed.
+    pub fn group_of<'k>(&self, key: &'k Key) -> Option<&'k [u8]> {
+        let mut rest = self.order_of(key);
+        keys::skip(&mut rest, self.group_column()?)?;
+        Some(&key[..key.len() - rest.len()])
     }
 
     /// Inserts the shard number at `at`. For a hash shard, the rest of `out` must be the whole index key.
@@ -477,7 +490,8 @@ fn key_part(
     Ok((KeyColumn { ty, descending: part.descending, nulls_first: part.nulls_first }, position))
 }
 
-/// What a key consists of. An inverted index has one term, and an exclusion constraint has its `=` parts first.
+/// What a key consists of. An inverted index has one term, after its group if it has groups. An exclusion constraint has its `=`
+/// parts first.
 fn encoded_parts(
     table: &TableDescriptor,
     index: &IndexDescriptor,
@@ -485,7 +499,8 @@ fn encoded_parts(
     width: usize,
 ) -> Vec<(KeyColumn, usize)> {
     if !inverted_classes(table, index).is_empty() {
-        return vec![(ascending(SqlType::BYTEA), width)];
+        let group = group_column(table, index).map(|_| (ascending(declared[0].0.ty), declared[0].1));
+        return group.into_iter().chain([(ascending(SqlType::BYTEA), width)]).collect();
     }
     if index.exclusion.is_empty() {
         return declared;

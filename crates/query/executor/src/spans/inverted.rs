@@ -4,6 +4,8 @@
 //! that grow, until one of them ends. The complete lists are intersected, and the scan's filter does the rest. The work is
 //! therefore proportional to the shortest list, and each round of pages shares its requests.
 
+mod groups;
+
 use env::Reservation;
 use functions::inverted::Query;
 use keyspace::{Key, Span};
@@ -62,7 +64,11 @@ pub(super) async fn candidates(
     let mut queries = Vec::new();
     for term in search.terms() {
         let operand = ctx.value(&term.operand, &[]).await?;
-        queries.push(term.query(&operand, &ctx.eval())?);
+        let index = table.index(term.index).ok_or_else(missing_index)?;
+        queries.push(match groups::prefixes(ctx, index, term).await? {
+            Some(prefixes) => (term.query(&operand, &ctx.eval())?, prefixes),
+            None => (Query::All, Vec::new()),
+        });
     }
     let mut postings = Postings::of_search(table, search, &mut queries.into_iter())?;
     if matches!(postings, Postings::All) {
@@ -169,11 +175,11 @@ async fn read_spatial(ctx: &Context, list: &mut List<'_>, held: &mut Reservation
 }
 
 impl<'f> Postings<'f> {
-    /// `queries` has one entry for each term of `search`, in order.
+    /// `queries` has one entry for each term of `search`, in order, with the prefixes of the keys to search.
     fn of_search(
         table: &'f TableFormat,
         search: &InvertedSearch,
-        queries: &mut impl Iterator<Item = Query>,
+        queries: &mut impl Iterator<Item = (Query, Vec<Vec<u8>>)>,
     ) -> SqlResult<Postings<'f>> {
         let mut each = |searches: &[InvertedSearch]| -> SqlResult<Vec<_>> {
             searches.iter().map(|search| Postings::of_search(table, search, queries)).collect()
@@ -183,19 +189,21 @@ impl<'f> Postings<'f> {
             InvertedSearch::Union(searches) => each(searches).map(Postings::union),
             InvertedSearch::Term(term) => {
                 let index = table.index(term.index).ok_or_else(missing_index)?;
-                Postings::of_query(index, &table.locator(index)?, term, queries.next().unwrap_or(Query::All))
+                let (query, prefixes) = queries.next().expect("each term has a query");
+                Postings::of_query(index, &prefixes, &table.locator(index)?, term, query)
             }
         }
     }
 
     fn of_query(
         index: &IndexFormat,
+        prefixes: &[Vec<u8>],
         locator: &RowLocator<'f>,
         term: &InvertedTerm,
         query: Query,
     ) -> SqlResult<Postings<'f>> {
         let each = |queries: Vec<Query>| -> SqlResult<Vec<_>> {
-            queries.into_iter().map(|query| Postings::of_query(index, locator, term, query)).collect()
+            queries.into_iter().map(|query| Postings::of_query(index, prefixes, locator, term, query)).collect()
         };
         let list = |unread: Span, spatial: Vec<SpatialSpan>| {
             Postings::List(List { locator: locator.clone(), keys: Vec::new(), unread, spatial, is_complete: false })
@@ -207,7 +215,7 @@ impl<'f> Postings<'f> {
             Query::Or(queries) => return each(queries).map(Postings::union),
             Query::Region(region) => {
                 let search = |prefix: Vec<u8>| SpatialSearch { prefix, part: term.part as u8, region: *region };
-                let spans = index.shard_prefixes().map(|prefix| search(prefix).begin(Piece::VALUES));
+                let spans = prefixes.iter().cloned().map(|prefix| search(prefix).begin(Piece::VALUES));
                 return Ok(list(Span::default(), spans.collect()));
             }
             Query::Entry(entry) | Query::Prefix(entry) => Key::from([&[term.part as u8], &entry[..]].concat()),
@@ -217,10 +225,10 @@ impl<'f> Postings<'f> {
         interval.above(position(&entry), true);
         interval.below(position(&if is_prefix { entry.prefix_end() } else { entry }), !is_prefix);
         let span = |prefix| {
-            let unread = interval.span(prefix, &index.key[0].0)?;
+            let unread = interval.span(prefix, &index.key[index.key.len() - 1].0)?;
             Ok(list(unread, Vec::new()))
         };
-        index.shard_prefixes().map(span).collect::<SqlResult<_>>().map(Postings::union)
+        prefixes.iter().cloned().map(span).collect::<SqlResult<_>>().map(Postings::union)
     }
 
     fn intersection(mut parts: Vec<Postings<'f>>) -> Postings<'f> {

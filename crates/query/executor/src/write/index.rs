@@ -195,7 +195,8 @@ impl IndexPlan {
     fn encode_terms(&self, index_row: &[Datum], bytes: &mut Encoded) -> SqlResult<EncodedEntries> {
         let (format, mut entries, mut term) = (self.format(), EncodedEntries::new(), SmallVec::<[u8; 64]>::new());
         let value = bytes.add_value(format, index_row);
-        for (ordinal, (class, (position, ty))) in self.inverted.iter().zip(&format.parts).enumerate() {
+        let parts = self.inverted.iter().zip(&format.parts).enumerate();
+        for (ordinal, (class, (position, ty))) in parts.skip(usize::from(format.group_column().is_some())) {
             let extracted = class.entries(&format.term_source(index_row, *position), *ty);
             entries.reserve(extracted.len());
             for part in &extracted {

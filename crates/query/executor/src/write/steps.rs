@@ -241,6 +241,7 @@ impl WriteSteps {
             nulls_not_distinct: _,
             include: _,
             shards: _,
+            is_grouped: _,
             key_format: _,
             // These do not affect how a row is written.
             oid: _,

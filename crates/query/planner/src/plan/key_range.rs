@@ -56,6 +56,8 @@ pub struct InvertedTerm {
     pub operand: Expr,
     /// The operand is the array of an ANY.
     pub is_any: bool,
+    /// A value that the [group column](super::write::group_column) must equal. Without it, all groups are searched.
+    pub group: Option<Expr>,
     /// For a vector search: conditions that the consumer applies to its rows, with NULL in place of the indexed value. Those that
     /// bound the distance end the search.
     pub distance_tests: Vec<Expr>,

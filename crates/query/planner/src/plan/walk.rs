@@ -102,7 +102,11 @@ macro_rules! range_exprs {
             KeyRanges::Union(scans) | KeyRanges::Intersection(scans) => {
                 scans.into_iter().for_each(|scan| scan.ranges.$exprs($visit))
             }
-            KeyRanges::Inverted(search) => each!($visit: search.$terms().into_iter().map(|term| &$($m)? term.operand)),
+            KeyRanges::Inverted(search) => {
+                for term in search.$terms() {
+                    each!($visit: [&$($m)? term.operand], &$($m)? term.group);
+                }
+            }
             KeyRanges::Nearest(term) => each!($visit: [&$($m)? term.operand], &$($m)? term.distance_tests),
             KeyRanges::Ctids(values) => each!($visit: values),
             KeyRanges::All => {}

@@ -5,7 +5,7 @@
 //! their comments name. Constraints, generated columns, indexes and triggers are not part of the node: the executor takes
 //! them from the table's descriptor.
 
-use catalog::{IndexColumn, IndexDescriptor, IndexMethod, Table, TableDescriptor, TriggerEvent};
+use catalog::{ColumnId, IndexColumn, IndexDescriptor, IndexMethod, Table, TableDescriptor, TriggerEvent};
 use functions::Expr;
 use functions::inverted::OperatorClass;
 use keyspace::IndexId;
@@ -291,6 +291,18 @@ impl Modify {
         }
         self.returning.iter_mut().for_each(visit);
     }
+}
+
+/// The first column of a GIN index that has further ones, if that column is a scalar.
+pub fn scalar_lead(table: &TableDescriptor, index: &IndexDescriptor) -> Option<ColumnId> {
+    let [first, _, ..] = &index.columns[..] else { return None };
+    let is_plain = index.method == IndexMethod::Gin && first.collation.is_none() && index.expression(first).is_none();
+    (is_plain && inverted_classes(table, index).first() == Some(&OperatorClass::Scalar)).then_some(first.column)
+}
+
+/// The column by whose value an inverted index groups its entries. That column has no terms.
+pub fn group_column(table: &TableDescriptor, index: &IndexDescriptor) -> Option<ColumnId> {
+    if index.is_grouped || index.buckets.is_some() { scalar_lead(table, index) } else { None }
 }
 
 /// For an inverted index, the class that splits each key part into terms. Empty for an ordered index.

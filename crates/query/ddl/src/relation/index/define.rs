@@ -9,7 +9,9 @@ use catalog::{
 use functions::Expr;
 use functions::resolve::Resolver;
 use keyspace::IndexId;
+use keyspace::cluster_version::V10;
 use planner::bind::Definition;
+use planner::plan::write::scalar_lead;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{Direction, IndexElement, IndexExpr, Name};
 use types::{Collation, Oid};
@@ -313,7 +315,14 @@ pub async fn install<'t>(
         index.id = new_id(editor, table, has_rows).await?;
     }
     index.buckets = tenant_layout::buckets_of(table, &index, &|oid| tenant_layout::is_member(&editor.catalog, oid));
+    index.is_grouped = editor.cx.txn.cluster_version() >= V10 && begins_like_composite_key(table, &index);
     place(table, index)
+}
+
+/// Whether a GIN index begins with the first of several columns of the primary key, which is usually a tenant.
+fn begins_like_composite_key(table: &TableDescriptor, index: &IndexDescriptor) -> bool {
+    let Some([first, _, ..]) = table.primary().map(|primary| &primary.columns[..]) else { return false };
+    scalar_lead(table, index) == Some(first.column)
 }
 
 /// Adds a finished index to the table. A primary key replaces the index on the hidden row id.

@@ -28,6 +28,11 @@ impl ColumnStatistics {
         self.common.iter().find(|(common, _)| self.order(common, value) == Some(Ordering::Equal)).map(|it| it.1)
     }
 
+    /// The fraction of the rows with a value that is assumed to occur.
+    pub fn fraction_of(&self, value: &Datum) -> f64 {
+        self.common_fraction(value).unwrap_or_else(|| self.uncommon_fraction() / self.uncommon_values())
+    }
+
     /// The number of values that are not common. It is at least one, because new ones may have come since ANALYZE.
     pub(super) fn uncommon_values(&self) -> f64 {
         (self.distinct - self.common.len() as f64).max(1.0)

@@ -6,7 +6,7 @@ use functions::inverted::OperatorClass;
 
 use super::implication::implies;
 use super::sargs::{Keys, Sarg, conditions_of, plain_column};
-use crate::plan::write::inverted_classes;
+use crate::plan::write::{group_column, inverted_classes};
 use crate::plan::{JoinKind, Node, Plan, Scan};
 
 /// A scan with the ids of its columns.
@@ -25,6 +25,8 @@ pub struct Candidate<'p> {
     pub predicate: Option<Expr>,
     /// For an inverted index, the operator class of each key part. Empty for an ordered index.
     pub classes: Vec<OperatorClass>,
+    /// See [`group_column`].
+    pub group: Option<ColumnId>,
 }
 
 impl<'p> TableScan<'p> {
@@ -79,7 +81,8 @@ impl<'p> TableScan<'p> {
                 Some(first) if *first == index.columns[0].column => vec![OperatorClass::Spatial],
                 _ => inverted_classes(&self.scan.table, index),
             };
-            keys.is_searchable(&index.columns).then_some(Candidate { index, keys, predicate, classes })
+            let group = group_column(&self.scan.table, index);
+            keys.is_searchable(&index.columns).then_some(Candidate { index, keys, predicate, classes, group })
         })
     }
 
@@ -150,6 +153,6 @@ pub fn is_indexed(plan: &Plan, id: usize) -> bool {
     }
 }
 
-fn value_of(sargs: &[Sarg], column: ColumnId) -> Option<&Expr> {
+pub(super) fn value_of(sargs: &[Sarg], column: ColumnId) -> Option<&Expr> {
     sargs.iter().filter(|sarg| sarg.column == column).find_map(Sarg::value)
 }

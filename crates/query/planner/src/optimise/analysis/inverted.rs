@@ -5,9 +5,10 @@ use functions::inverted::{OperatorClass, Query, spatial};
 use functions::{Expr, Quantifier};
 use types::{Datum, FunctionId, KeyFidelity, SqlType, operators};
 
-use super::indexes::Candidate;
+use super::indexes::{Candidate, value_of};
 use super::sargs::is_scan_constant;
 use super::selectivity::{EQUALITY, Estimator, NEARBY, UNKNOWN_COUNT, table_rows, unprotected_key_statistics};
+use crate::plan::write::group_column;
 use crate::plan::{Conversion, InvertedSearch, InvertedTerm, Scan};
 use crate::statistics::TermStatistics;
 
@@ -35,9 +36,26 @@ impl Estimator<'_> {
     pub fn inverted_size(self, scan: &Scan, search: &InvertedSearch) -> InvertedSize {
         let each = |parts: &[InvertedSearch]| parts.iter().map(|part| self.inverted_size(scan, part)).collect();
         match search {
-            InvertedSearch::Term(term) => self.size_of_term(scan, term),
+            InvertedSearch::Term(term) => self.in_groups(scan, term, self.size_of_term(scan, term)),
             InvertedSearch::Intersection(parts) => InvertedSize::intersection(each(parts), table_rows(scan)),
             InvertedSearch::Union(parts) => InvertedSize::union(each(parts), table_rows(scan)),
+        }
+    }
+
+    /// A search of a grouped index reads one group, or else finds the groups one by one and reads them all.
+    fn in_groups(self, scan: &Scan, term: &InvertedTerm, size: InvertedSize) -> InvertedSize {
+        let index = scan.table.index(term.index);
+        let column = index.and_then(|index| unprotected_key_statistics(scan, index, group_column(&scan.table, index)?));
+        match (column.filter(|column| column.distinct > 0.0), &term.group) {
+            (None, _) => size,
+            (Some(column), Some(value)) => {
+                let fraction = self.of_value(column, self.value(value).as_ref());
+                InvertedSize { entries: size.entries * fraction, rows: (size.rows * fraction).max(1.0), ..size }
+            }
+            (Some(column), None) => {
+                let groups = 1.0 / column.average_fraction();
+                InvertedSize { seeks: (size.seeks + 1.0) * groups, requests: size.requests + groups, ..size }
+            }
         }
     }
 
@@ -116,8 +134,14 @@ pub fn search_for<'e>(
     indexes: &[Candidate<'_>],
     conditions: impl IntoIterator<Item = &'e Expr>,
 ) -> Option<InvertedSearch> {
-    let mut searches: Vec<_> =
-        conditions.into_iter().filter_map(|condition| search_for_one(indexes, condition)).collect();
+    let conditions: Vec<&Expr> = conditions.into_iter().collect();
+    let mut searches: Vec<_> = conditions.iter().filter_map(|condition| search_for_one(indexes, condition)).collect();
+    for term in searches.iter_mut().flat_map(InvertedSearch::terms_mut).filter(|term| term.group.is_none()) {
+        if let Some(Candidate { keys, group: Some(column), .. }) = indexes.iter().find(|it| it.index.id == term.index) {
+            let sargs = keys.sargs(conditions.iter().copied(), 0);
+            term.group = value_of(&sargs, *column).filter(|value| is_scan_constant(value)).cloned();
+        }
+    }
     if searches.len() > 1 { Some(InvertedSearch::Intersection(searches)) } else { searches.pop() }
 }
 
@@ -167,7 +191,7 @@ fn term(
     if !is_scan_constant(operand) || depends_on_collation(function, [indexed, operand]) {
         return None;
     }
-    indexes.iter().find_map(|Candidate { index, keys, classes, .. }| {
+    indexes.iter().find_map(|Candidate { index, keys, classes, group, .. }| {
         // A widening cast keeps the value, but not its entries in the index.
         let has_same_entries = |ty: SqlType| {
             Conversion::between(ty, indexed.ty()) == Some(Conversion::None) || ty.base() == indexed.ty().base()
@@ -176,8 +200,8 @@ fn term(
         if !keys.preserves(column, KeyFidelity::Order) && !types::spatial_keys::is_spatial(indexed.ty()) {
             return None;
         }
-        let mut parts = index.columns.iter().zip(classes);
-        let part = parts.position(|(part, class)| part.column == column && serves(*class, function))?;
+        let mut parts = index.columns.iter().zip(classes).enumerate().skip(usize::from(group.is_some()));
+        let (part, _) = parts.find(|(_, (part, class))| part.column == column && serves(**class, function))?;
         Some(InvertedTerm {
             index: index.id,
             part,
@@ -185,6 +209,7 @@ fn term(
             function,
             operand: operand.clone(),
             is_any: false,
+            group: None,
             distance_tests: Vec::new(),
         })
     })

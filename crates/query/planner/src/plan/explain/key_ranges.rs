@@ -72,10 +72,13 @@ fn inverted(catalog: Deparser<'_>, table: &Table, search: &InvertedSearch) -> St
         InvertedSearch::Intersection(parts) => joined(parts, " AND "),
         InvertedSearch::Union(parts) => joined(parts, " OR "),
         InvertedSearch::Term(term) => table.index(term.index).map_or(String::new(), |index| {
-            let part = &part_names(catalog, table, &index.columns, &index.expressions)[term.part];
+            let names = part_names(catalog, table, &index.columns, &index.expressions);
             let operand = expression(catalog, &term.operand, &[]);
             let operand = if term.is_any { format!("ANY ({operand})") } else { operand };
-            format!("({part} {} {operand}) using {}", symbol(term.function), index.name)
+            let group =
+                term.group.as_ref().map(|value| format!("{} = {} AND ", names[0], expression(catalog, value, &[])));
+            let (group, part) = (group.unwrap_or_default(), &names[term.part]);
+            format!("({group}{part} {} {operand}) using {}", symbol(term.function), index.name)
         }),
     }
 }
