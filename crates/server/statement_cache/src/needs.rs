@@ -144,12 +144,12 @@ fn reads_one_row(mut plan: &Plan) -> bool {
             Node::Project { input, .. } | Node::Filter { input, .. } | Node::Limit { input, .. } => plan = input,
             Node::Scan(scan) => {
                 let KeyRanges::Some(ranges) = &scan.ranges else { return false };
-                let ([KeyRange { equal, .. }], Some(primary)) = (&ranges[..], scan.table.primary()) else {
+                let mut keys = [scan.table.primary(), scan.table.row_key()].into_iter().flatten();
+                let ([KeyRange { equal, .. }], Some(key)) = (&ranges[..], keys.find(|key| key.id == scan.index)) else {
                     return false;
                 };
                 return scan.lock.is_none()
-                    && scan.index == primary.id
-                    && equal.len() >= primary.columns.len()
+                    && equal.len() >= key.columns.len()
                     && equal.iter().all(|part| matches!(part, KeyMatch::Value(_)));
             }
             _ => return false,

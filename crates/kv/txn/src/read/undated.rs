@@ -6,7 +6,7 @@ use keyspace::{Key, TxnId};
 use rpc::range::{GetMode, GetRequest, LockSpec};
 
 use crate::state::Core;
-use crate::{CatalogTimestamp, Transaction, TxnClient, TxnError, TxnOptions, TxnResult};
+use crate::{CatalogTimestamp, Reads, Transaction, TxnClient, TxnError, TxnOptions, TxnResult};
 
 impl TxnClient {
     /// Begins a read-only transaction without a request to the oracle. It can read one key once, without a lock. Any other read
@@ -26,6 +26,17 @@ impl Transaction {
     /// True if the transaction comes from [`TxnClient::begin_undated`].
     pub fn is_undated(&self) -> bool {
         self.core().is_undated
+    }
+}
+
+impl Reads<'_> {
+    /// Lets an undated transaction read another key. The first read must have served only to choose that key, and the caller's
+    /// result must be right whatever key it has chosen.
+    #[inline]
+    pub fn disregard_undated_read(self) {
+        if self.core().is_undated {
+            self.core().state.lock().has_read_undated = false;
+        }
     }
 }
 

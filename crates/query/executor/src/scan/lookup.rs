@@ -64,6 +64,7 @@ pub(super) fn look_up(
     if !reader.is_covering() {
         key = reader.locator()?.row_key(&key, &value)?;
         reader.note_row(ctx, &key);
+        reader.treat_entry_as_guess(ctx);
         value = match txn.reads().get_now(snapshot, &key, None) {
             None => return Ok(Lookup::Interrupted(Progress::Unfetched(key))),
             Some(row) => row?.ok_or_else(|| missing_row(&key))?,

@@ -84,6 +84,15 @@ impl Reader {
         self.index().locates_rows() && !self.is_covering()
     }
 
+    /// Precedes the fetch of a member's row by the entry of its primary key. The entry only says where to look, so the two reads
+    /// need no common snapshot: a row that is there is the wanted one. If it has moved, the query fails and gets a timestamp.
+    #[inline]
+    pub(super) fn treat_entry_as_guess(&self, ctx: &Context) {
+        if self.may_guess() {
+            ctx.txn().reads().disregard_undated_read();
+        }
+    }
+
     /// Tells the transaction whose tenant the row with this key is.
     #[inline]
     pub(super) fn note_row(&self, ctx: &Context, key: &Key) {

@@ -76,6 +76,7 @@ impl Running {
                         let Some(page) = self.source.next(ctx, request).await? else { return Ok(None) };
                         ctx.count_reads(request.node, 0, page.entries.len() as u64);
                         self.accept(request.reader, page)?;
+                        request.reader.treat_entry_as_guess(ctx);
                     }
                 }
             }

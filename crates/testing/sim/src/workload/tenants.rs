@@ -58,7 +58,8 @@ fn next_statement(random: &mut Random) -> String {
         10..13 => format!("CALL cairn.set_tenant_table('owners', buckets => {})", 2 + tenant % 2),
         13 => "CALL cairn.reset_tenant_table()".to_owned(),
         14..17 => format!("UPDATE owner_accounts SET owner = {tenant} WHERE id = {first}"),
-        17..32 => format!(
+        17..19 => format!("SELECT balance FROM owner_accounts WHERE id = {first}"),
+        19..32 => format!(
             "BEGIN ISOLATION LEVEL {};
              INSERT INTO owner_payments (owner, account, token) VALUES ({tenant}, {first}, $token);
              UPDATE owner_accounts SET balance = balance + 1 WHERE id = {first};
