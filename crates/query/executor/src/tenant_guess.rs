@@ -28,6 +28,14 @@ impl LastTenant {
         *self.0.lock() = None;
     }
 
+    /// Passes the bucket and the tenant as keys store them, if there is one.
+    #[inline]
+    pub fn inspect(&self, visit: impl FnOnce(ValueEncoding, &[u8])) {
+        if let Some(tenant) = &*self.0.lock() {
+            visit(tenant.encoding, &tenant.bytes);
+        }
+    }
+
     /// Remembers the tenant with which a key or a bound of the index begins, if it has one.
     #[inline]
     pub(crate) fn note(&self, index: &IndexFormat, key: &[u8]) {

@@ -58,6 +58,8 @@ fn trouble_is_found_in_two_clicks_and_the_pages_outlive_the_quorum() {
     use_the_editor(&browser);
     browser.click("nav a", "Branches");
     browser.sees(".empty", "No database is a branch");
+    browser.click("nav a", "Tenants");
+    browser.sees(".empty", "No database has tenants");
     visit_pages(&browser, "No backup has run", "");
 
     drop(others);

@@ -80,6 +80,10 @@
  *   shared_tables: string, stored_bytes: string, shared_bytes: string}} Branch
  */
 /**
+ * @typedef {{database: string, tenant: string, size_bytes: string, statements: string, total_exec_time: number,
+ *   load_share: number}} Tenant
+ */
+/**
  * @typedef {{database: string, schema: string, name: string, state: string, lag_seconds: number | null,
  *   error: string | null}} IncrementalView
  */
@@ -119,7 +123,7 @@
  */
 /**
  * @typedef {{statements: Statement, statement_plans: Plan, sessions: Session, jobs: Job, placement_log: Move,
- *   branches: Branch, incremental_views: IncrementalView}} Views
+ *   branches: Branch, tenants: Tenant, incremental_views: IncrementalView}} Views
  */
 
 /** A node that takes longer to respond counts as unreachable. */
@@ -190,8 +194,8 @@ export function read(name, fields = {}, maxAgeMs = 0) {
  * @param {string} [queryid]
  */
 export async function view(name, queryid) {
-  // The statistics of statements can be megabytes, and the sizes of branches are measured.
-  const { rows } = await read("view", { name, queryid }, ["statements", "branches"].includes(name) ? 3000 : 0);
+  // The statistics of statements and tenants can be megabytes, and the sizes of branches are measured.
+  const { rows } = await read("view", { name, queryid }, ["statements", "tenants", "branches"].includes(name) ? 3000 : 0);
   return /** @type {Views[Name][]} */ (rows);
 }
 

@@ -20,6 +20,7 @@ import { ranges } from "./pages/ranges.js";
 import { sessions } from "./pages/sessions.js";
 import { statements } from "./pages/statements.js";
 import { tables } from "./pages/tables.js";
+import { tenants } from "./pages/tenants.js";
 import { currentRoute, href } from "./route.js";
 import { empty, icon, link } from "./widgets.js";
 
@@ -39,6 +40,7 @@ const PAGES = [
   { name: "sessions", title: "Sessions", load: sessions, isFor: monitors },
   { name: "heatmap", title: "Heatmap", load: heatmap, isFor: monitors },
   { name: "tables", title: "Tables", load: tables, isFor: monitors },
+  { name: "tenants", title: "Tenants", load: tenants, isFor: monitors },
   { name: "ranges", title: "Ranges", load: ranges, isFor: monitors },
   { name: "branches", title: "Branches", load: branches, isFor: monitors },
   { name: "events", title: "Events", load: events, isFor: monitors },

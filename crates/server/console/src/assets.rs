@@ -60,6 +60,7 @@ const FILES: &[(&str, &str)] = files![
     "pages/sessions.js",
     "pages/statements.js",
     "pages/tables.js",
+    "pages/tenants.js",
     "period.js",
     "regions.js",
     "route.js",

@@ -56,6 +56,7 @@ fn report(views: &Views, kind: &Kind) -> Report {
         Kind::Statements(list) => report = views.statements.report(list.with_plan_texts),
         Kind::Sessions(_) => report.sessions = sessions.map(|sessions| sessions.activity()).unwrap_or_default(),
         Kind::Usage(list) => report.usage = views.usage.report(&list.tables),
+        Kind::Tenants(_) => report.tenants = views.tenants.report(),
         Kind::Databases(_) => report.databases = sessions.map(|sessions| sessions.databases()).unwrap_or_default(),
         Kind::ResourceGroups(_) => report.resource_groups = views.resource_groups.usage(),
         Kind::ResetStatements(which) => views.statements.reset(which),

@@ -20,6 +20,8 @@ pub struct Views {
     pub statements: Arc<StatementStatistics>,
     /// `pg_stat_user_tables` and `pg_stat_user_indexes`.
     pub usage: Arc<TableUsage>,
+    /// `cairn.tenants`.
+    pub tenants: Arc<monitor::TenantUsage>,
     /// `cairn.resource_groups`.
     pub resource_groups: Arc<crate::resource_groups::ResourceGroups>,
     /// `pg_stats` and `pg_class.reltuples`.

@@ -178,6 +178,7 @@ impl Server {
             statistics: self.statistics.cache.clone(),
             statements: self.monitor.statements.clone(),
             usage: self.monitor.usage.clone(),
+            tenants: self.monitor.tenants.clone(),
             resource_groups: self.resource_groups.clone(),
             ..Views::default()
         }

@@ -19,6 +19,7 @@ pub mod plans;
 pub mod proto;
 mod sharding;
 pub mod statements;
+mod tenants;
 mod totals;
 mod usage;
 
@@ -31,6 +32,7 @@ pub use self::node_monitor::NodeMonitor;
 pub use self::period::SLOW_MICROS;
 pub use self::sharding::sharding_statements;
 pub use self::statements::StatementStatistics;
+pub use self::tenants::TenantUsage;
 pub use self::totals::{StatementKind, Totals};
 pub use self::usage::TableUsage;
 

@@ -12,11 +12,13 @@ use crate::errors::ErrorLogLimit;
 use crate::events::EventLog;
 use crate::proto::{ErrorCount, Period};
 use crate::statements::StatementStatistics;
+use crate::tenants::TenantUsage;
 use crate::usage::TableUsage;
 
 pub struct NodeMonitor {
     pub statements: Arc<StatementStatistics>,
     pub usage: Arc<TableUsage>,
+    pub tenants: Arc<TenantUsage>,
     pub events: EventLog,
     /// The slow executions and errors since [`NodeMonitor::take_period`].
     pub period: Mutex<Period>,
@@ -32,6 +34,7 @@ impl NodeMonitor {
         NodeMonitor {
             statements: Arc::new(StatementStatistics::new(started_at)),
             usage: Arc::new(TableUsage::new(catalogs)),
+            tenants: Arc::default(),
             events: EventLog::new(env.clone()),
             period: Mutex::default(),
             env,

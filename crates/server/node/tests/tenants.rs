@@ -157,6 +157,35 @@ async fn later_tables_join_while_they_are_empty_and_leave_when_they_must() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_gin_index_and_an_exclusion_constraint_are_stored_with_their_tenant() {
+    let cluster = start_cluster(1, Knobs::default()).await;
+    let client = connect(cluster.node(0)).await;
+    let page = "
+        CREATE EXTENSION btree_gin; CREATE EXTENSION btree_gist;
+        CREATE TABLE page (id int PRIMARY KEY, tenant_id bigint NOT NULL REFERENCES tenant, tags int[], during int4range,
+            CONSTRAINT apart EXCLUDE USING gist (tenant_id WITH =, during WITH &&));
+        CREATE INDEX search ON page USING gin (tenant_id, tags);
+        INSERT INTO page SELECT n, 1 + n % 8, ARRAY[n / 8], int4range(n / 8, n / 8 + 1) FROM generate_series(0, 3999) n";
+    execute(&client, &[TABLES, ROWS, page, DECLARE, "ANALYZE page"]).await;
+    let search = "SELECT id FROM page WHERE tenant_id = 3 AND tags @> '{2}'";
+    let cases = [
+        ("SELECT count(bucket_column) FROM cairn.tenant_members WHERE index_name IN ('apart', 'search')", "2"),
+        (search, "18"),
+        ("SELECT sum(id) FROM page WHERE tags @> '{2}'", "156"),
+        ("SELECT sum(id) FROM page WHERE during && '[2,3)'", "156"),
+        ("SELECT id FROM page WHERE tenant_id = 3 AND during && '[2,3)'", "18"),
+        ("UPDATE page SET tenant_id = 3 WHERE id = 16", "23P01"),
+        ("UPDATE page SET tenant_id = 3, during = '[-9,0)', id = -1 WHERE id = 16", "1 rows"),
+        ("SELECT sum(id) FROM page WHERE tenant_id = 3 AND tags @> '{2}'", "17"),
+        ("CHECK TABLE page", "0 rows"),
+    ];
+    check(&client, &cases).await;
+    let plan = run(&client, &format!("EXPLAIN {search}")).await;
+    assert!(plan.contains("tenant_id = 3 AND tags @>"), "{plan}");
+    execute(&client, &["CALL cairn.reset_tenant_table()", "CHECK TABLE page"]).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn generated_keys_ascend_and_name_the_bucket_of_their_row() {
     let cluster = start_cluster(1, Knobs::default()).await;
     let client = connect(cluster.node(0)).await;
@@ -202,6 +231,31 @@ async fn orders_commit_in_one_range_after_the_declaration() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn each_tenant_has_its_statements_and_its_size() {
+    let cluster = start_cluster(2, Knobs::default()).await;
+    let (near, far) = (connect(cluster.node(0)).await, connect(cluster.node(1)).await);
+    let large = "INSERT INTO purchase (tenant_id, customer_id, note) SELECT 5, 5, repeat('p', 1000) FROM generate_series(1, 2000)";
+    execute(&near, &[TABLES, ROWS, large, DECLARE, "ANALYZE"]).await;
+    let counts =
+        "SELECT string_agg(tenant || ':' || statements, ' ' ORDER BY tenant) FROM cairn.tenants WHERE statements > 0";
+    for client in [&near, &far] {
+        for _ in 0..3 {
+            execute(client, &["UPDATE tenant SET name = 'two' WHERE id = 2", "SELECT 1"]).await;
+            execute(client, &["SELECT count(*) FROM customer WHERE tenant_id = 3"]).await;
+        }
+        execute(client, &["BEGIN", "UPDATE customer SET balance = 1 WHERE id = 4", "SELECT 1", "COMMIT"]).await;
+    }
+    let cases = [
+        (counts, "2:6 3:6 4:6"),
+        ("SELECT tenant, bucket, size_bytes / 1000000 FROM cairn.tenants ORDER BY size_bytes DESC LIMIT 1", "5 5 2"),
+        ("SELECT max(size_bytes) < 50000 FROM cairn.tenants WHERE tenant <> '5'", "t"),
+        ("CALL cairn.reset_tenant_table()", "0 rows"),
+        ("SELECT count(*) FROM cairn.tenants", "0"),
+    ];
+    check(&near, &cases).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_row_of_the_last_tenant_takes_one_request() {
     let cluster = start_cluster(4, Knobs::default()).await;
     cluster.until_replicated().await;
@@ -226,6 +280,32 @@ async fn a_row_of_the_last_tenant_takes_one_request() {
         execute(&client, &["ROLLBACK"]).await;
     }
     assert_eq!(counts, [1, 3, 1, 1, 2, 4]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lookup_by_id_needs_no_timestamp_and_finds_a_row_that_moves() {
+    let cluster = start_cluster(2, Knobs::default()).await;
+    let (near, far) = (connect(cluster.node(0)).await, connect(cluster.node(1)).await);
+    execute(&near, &[TABLES, ROWS, DECLARE, "ANALYZE"]).await;
+    let lookup = "SELECT email FROM customer WHERE id = 19";
+    let undated = async || run(&far, "SELECT uses FROM cairn.fast_paths WHERE name = 'undated read'").await;
+    execute(&far, &[lookup, lookup]).await;
+    let before: u64 = undated().await.parse().unwrap();
+    check(&far, &[(lookup, "c18"), ("SELECT email FROM customer WHERE id = 999", "0 rows")]).await;
+    assert_eq!(undated().await, (before + 2).to_string());
+    let moves = async {
+        for round in 0..100 {
+            execute(&near, &[&format!("UPDATE customer SET tenant_id = {} WHERE id = 19", 1 + round % 8)]).await;
+            sleep(Duration::from_micros(round * 3700 % 200_000)).await;
+        }
+    };
+    let lookups = async {
+        loop {
+            assert_eq!(run(&far, lookup).await, "c18");
+            sleep(Duration::from_millis(7)).await;
+        }
+    };
+    tokio::select! { () = moves => {}, () = lookups => {} }
 }
 
 #[tokio::test(start_paused = true)]

@@ -18,6 +18,7 @@ pub(crate) async fn rows(cx: &ViewContext<'_>, selection: &Selection<'_>) -> Sql
         "range_spans" => range_spans(cx, selection).await?,
         "colocation_groups" => crate::colocation::rows(cx, selection),
         "tenant_members" => crate::colocation::tenant_members(cx, selection),
+        "tenants" => crate::tenants::rows(cx, selection).await,
         "jobs" => jobs(cx, selection).await?,
         "placement_log" => placement_log(cx, selection).await?,
         "transactions" => locks::transactions(cx, selection).await?,

@@ -17,6 +17,7 @@ mod slots;
 mod stat;
 mod statements;
 mod subscription;
+mod tenants;
 mod usage;
 mod wait_events;
 

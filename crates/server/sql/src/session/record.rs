@@ -58,6 +58,7 @@ pub fn statement_end(
     if let Some((first_write, commits)) = after.ended_block.zip(after.commits) {
         cx.server().monitor.statements.record_block(first_write, commits);
     }
+    cx.session().count_for_tenant(micros, after.has_committed.is_some());
     let is_slow = micros >= tracking.slow_micros;
     if !is_tracked && !is_slow {
         return;

@@ -43,11 +43,17 @@ const ROWS_BYTES_MAX: usize = 256 << 10;
 pub async fn run(session: &Arc<SessionContext>, ticket: ProxyTicket, mut statement: ForwardedStatement) -> ProxyReply {
     let lent = CarriedValues::new(statement.generated.take().unwrap_or_default(), &session.catalog.current());
     session.state.carried(|carried| *carried = lent);
+    let began = session.server.now_micros();
     let outcome = run_and_commit(session, ticket, statement).await;
+    // The gateway does not learn the tenant, unless it runs the statement itself after a refusal.
+    let is_refused = matches!(outcome, Some(Forwarded::Declined | Forwarded::Unsupported));
+    match is_refused {
+        true => session.last_tenant.forget(),
+        false => session.count_for_tenant((session.server.now_micros() - began).try_into().unwrap_or(0), true),
+    }
     // The next statement of this session may be another client's.
     session.state.sequences(|sequences| *sequences = Default::default());
     let carried = session.state.carried(std::mem::take);
-    let is_refused = matches!(outcome, Some(Forwarded::Declined | Forwarded::Unsupported));
     let generated = if is_refused { carried.into_returned().encode_to_vec() } else { Vec::new() };
     // The session has made at most one commit.
     let footprint =

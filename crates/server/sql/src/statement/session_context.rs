@@ -166,6 +166,19 @@ pub struct Retries {
 }
 
 impl SessionContext {
+    /// Counts a statement for the tenant whose rows its transaction has last used.
+    pub(crate) fn count_for_tenant(&self, micros: u64, ends_transaction: bool) {
+        let (usage, database) = (&self.server.monitor.tenants, self.state.database.oid);
+        let mut has_tenant = false;
+        self.last_tenant.inspect(|encoding, stored| {
+            usage.count(database, (encoding, stored), micros);
+            has_tenant = true;
+        });
+        if has_tenant && ends_transaction {
+            self.last_tenant.forget();
+        }
+    }
+
     pub fn new(
         server: Arc<Server>,
         state: Arc<SessionState>,
