@@ -18,7 +18,7 @@ async fn main() -> ExitCode {
     };
     let shown: usize = std::env::var("SHOW").ok().and_then(|text| text.parse().ok()).unwrap_or(3);
     let fast_paths = std::env::var("SLT_FAST_PATHS").unwrap_or_else(|_| "on".to_owned());
-    let target = runner::Target { labels: &["cairn"], fast_paths: Some(&fast_paths), epilogue: "" };
+    let target = runner::Target { labels: &["cairn"], fast_paths: Some(&fast_paths), ..runner::Target::default() };
     let (mut passed, mut failed) = (0, 0);
     for file in arguments {
         let started = std::time::Instant::now();

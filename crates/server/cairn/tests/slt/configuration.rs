@@ -48,6 +48,10 @@ pub static CLUSTERS: [Configuration; 2] = [
 pub static DEFAULTS: Configuration =
     Configuration { name: "defaults", fast_paths: "on", flags: "--data data", gateway: Gateway::Alone };
 
+/// For the scripts that have foreign keys.
+pub static TENANTS: Configuration =
+    Configuration { name: "tenants", fast_paths: "on", flags: "--in-memory", gateway: Gateway::Alone };
+
 /// How often a far node is asked whether it is ready, a tenth of a second apart.
 const PROBES_MAX: usize = 1200;
 

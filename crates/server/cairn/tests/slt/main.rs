@@ -25,7 +25,7 @@ use futures::future::join_all;
 use libtest_mimic::{Arguments, Failed, Trial};
 use scratch_postgres::Postgres;
 
-use configuration::{CLUSTERS, Configuration, DEFAULTS, SINGLE_NODES};
+use configuration::{CLUSTERS, Configuration, DEFAULTS, SINGLE_NODES, TENANTS};
 use runner::Target;
 
 /// Ends each script on Cairn, on a new connection: whatever the script did, rows, indexes and constraints must agree.
@@ -65,7 +65,8 @@ fn main() -> ExitCode {
             Trial::test(format!("{group}::{name}"), move || run_on_cairn(&script, &configurations))
         };
         tests.push(on_cairn("slt", rotation(&name)));
-        for configuration in SINGLE_NODES.iter().chain(&CLUSTERS).chain([&DEFAULTS]) {
+        let tenants = Some(&TENANTS).filter(|_| reference_of(&script).is_some() && has_foreign_keys(&script));
+        for configuration in SINGLE_NODES.iter().chain(&CLUSTERS).chain([&DEFAULTS]).chain(tenants) {
             tests.push(on_cairn(configuration.name, vec![configuration]).with_ignored_flag(true));
         }
     }
@@ -92,6 +93,10 @@ fn reference_of(script: &Path) -> Option<u32> {
     }
 }
 
+fn has_foreign_keys(script: &Path) -> bool {
+    std::fs::read_to_string(script).expect("a script can be read").to_uppercase().contains("REFERENCES")
+}
+
 /// A single node and a cluster. They depend on the script's name alone, so that all configurations take turns and each run is alike.
 fn rotation(name: &str) -> Vec<&'static Configuration> {
     let turn: usize = name.bytes().map(usize::from).sum();
@@ -111,7 +116,9 @@ fn run_on_cairn(script: &Path, configurations: &[&Configuration]) -> Result<(), 
 async fn run_on_new_cluster(script: &Path, configuration: &Configuration) -> Result<(), Box<dyn Error>> {
     let cluster = configuration.start().await?;
     let labels = &["cairn", configuration.topology()];
-    let target = Target { labels, fast_paths: Some(configuration.fast_paths), epilogue: CHECK_TABLES };
+    let declares_tenants = configuration.name == TENANTS.name;
+    let target =
+        Target { labels, fast_paths: Some(configuration.fast_paths), declares_tenants, epilogue: CHECK_TABLES };
     let outcome = check(cluster.url(), script, &target).await;
     cluster.stop().await?;
     Ok(outcome?)
@@ -130,7 +137,7 @@ fn run_on_postgres(shared: &Mutex<Option<Postgres>>, version: u32, script: &Path
                 format!("CAIRN_POSTGRES_BIN must name the programs of PostgreSQL {version}, not {actual}").into()
             );
         }
-        check(&postgres.url, script, &Target { labels: &["postgres"], fast_paths: None, epilogue: "" }).await?;
+        check(&postgres.url, script, &Target { labels: &["postgres"], ..Target::default() }).await?;
         admin.batch_execute(DROP_ROLES).await.map_err(Failed::from)
     })?;
     *shared = Some(postgres);

@@ -3,7 +3,8 @@
 use std::path::Path;
 use std::time::Duration;
 
-use sqllogictest::{AsyncDB, DBOutput, DefaultColumnType, Record, Runner};
+use sqllogictest::{AsyncDB, DBOutput, DefaultColumnType, Normalizer, Record, Runner};
+use tokio_postgres::error::SqlState;
 use tokio_postgres::{Client, NoTls, SimpleQueryMessage};
 
 /// The results of the records of one file.
@@ -16,11 +17,14 @@ pub struct Count {
 }
 
 /// What a file runs on.
+#[derive(Default)]
 pub struct Target<'a> {
     /// The labels by which records name the server, as in `onlyif cairn` and `skipif cluster`.
     pub labels: &'a [&'a str],
     /// The sessions' value of `cairn.fast_paths`. Records can name it, as in `skipif fast-paths-off`.
     pub fast_paths: Option<&'a str>,
+    /// Declares tenants whenever the script has added a foreign key. Rows may then come in any order.
+    pub declares_tenants: bool,
     /// Records that run after those of the file.
     pub epilogue: &'a str,
 }
@@ -46,6 +50,10 @@ pub async fn run_file(url: &str, file: &Path, target: &Target<'_>, failures_show
         let options = format!("{} -c cairn.fast_paths={fast_paths}", config.get_options().unwrap_or_default());
         config.options(options.trim());
     }
+    let declarer = match target.declares_tenants {
+        true => Some(Connection::open(&config).await.map_err(|error| error.to_string())?.0),
+        false => None,
+    };
     let mut runner = Runner::new(move || {
         let config = config.clone();
         async move { Connection::open(&config).await }
@@ -54,12 +62,17 @@ pub async fn run_file(url: &str, file: &Path, target: &Target<'_>, failures_show
     if let Some(fast_paths) = target.fast_paths {
         runner.add_label(&format!("fast-paths-{fast_paths}"));
     }
+    if target.declares_tenants {
+        runner.add_label("tenants");
+        runner.with_validator(has_rows_in_any_order);
+    }
     let mut count = Count::default();
     for record in records {
         let counts = matches!(record, Record::Statement { .. } | Record::Query { .. });
         if matches!(record, Record::Halt { .. }) {
             break;
         }
+        let adds_key = matches!(&record, Record::Statement { sql, .. } if sql.to_uppercase().contains("REFERENCES"));
         match runner.run_async(record).await {
             Ok(_) => count.passed += usize::from(counts),
             Err(error) => {
@@ -69,12 +82,37 @@ pub async fn run_file(url: &str, file: &Path, target: &Target<'_>, failures_show
                 }
             }
         }
+        if let Some(client) = declarer.as_ref().filter(|_| adds_key) {
+            declare_tenants(client).await?;
+        }
     }
     // Its connections close with it; one that is in a transaction keeps the database.
     runner.shutdown_async().await;
     drop(runner);
     admin.batch_execute(&format!("DROP DATABASE IF EXISTS {database} WITH (FORCE)")).await.map_err(text)?;
     Ok(count)
+}
+
+/// Makes the table with the most mandatory references the tenant table, unless an open transaction would block that.
+async fn declare_tenants(client: &Client) -> Result<(), String> {
+    const CALL: &str = "SELECT format('CALL cairn.set_tenant_table(%L, buckets => 7)', confrelid::regclass)
+        FROM pg_catalog.pg_constraint JOIN pg_catalog.pg_attribute ON attrelid = conrelid AND ARRAY[attnum] = conkey
+        WHERE contype = 'f' AND NOT EXISTS (SELECT FROM pg_catalog.pg_stat_activity WHERE state LIKE 'idle in%')
+            AND NOT EXISTS (SELECT FROM pg_catalog.pg_prepared_xacts)
+        GROUP BY confrelid ORDER BY count(*) FILTER (WHERE attnotnull) DESC, confrelid DESC LIMIT 1";
+    let Some(call) = client.query_opt(CALL, &[]).await.map_err(text)? else { return Ok(()) };
+    match client.batch_execute(call.get(0)).await {
+        // Not every table can be the tenant table.
+        Err(error) if error.code() != Some(&SqlState::FEATURE_NOT_SUPPORTED) => Err(text(error)),
+        _ => Ok(()),
+    }
+}
+
+fn has_rows_in_any_order(normalizer: Normalizer, actual: &[Vec<String>], expected: &[String]) -> bool {
+    let actual = actual.iter().map(|row| row.iter().map(normalizer).collect::<Vec<_>>().join(" ")).collect();
+    let mut sides: [Vec<String>; 2] = [actual, expected.iter().map(normalizer).collect()];
+    sides.iter_mut().for_each(|rows| rows.sort());
+    sides[0] == sides[1]
 }
 
 fn text(error: tokio_postgres::Error) -> String {
