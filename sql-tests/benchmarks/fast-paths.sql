@@ -159,6 +159,19 @@ SELECT count(*) FROM t WHERE a = 7;
 SELECT count(*) FROM t WHERE a = 7;
 SELECT count(*) FROM t WHERE a = 7;
 
+-- case: tenant guess
+-- off: cairn.disabled_fast_paths=tenant guess
+-- nodes: 2
+-- gateway: 2
+-- role: root
+CREATE TABLE tenant (id int PRIMARY KEY);
+CREATE TABLE item (id int PRIMARY KEY, tenant int NOT NULL REFERENCES tenant, n int);
+INSERT INTO tenant SELECT generate_series(0, 9);
+INSERT INTO item SELECT i, i / 1000, i FROM generate_series(0, 9999) i;
+CALL cairn.set_tenant_table('tenant');
+-- time:
+DO $$ BEGIN FOR i IN 0..2999 LOOP PERFORM n FROM item WHERE id = i; END LOOP; END $$;
+
 -- case: offset skip
 -- off: cairn.disabled_fast_paths=offset skip
 CREATE INDEX ON t (b);
