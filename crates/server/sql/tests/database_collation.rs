@@ -167,7 +167,14 @@ async fn only_ascii_has_a_case_under_the_ctype_c() {
             "SELECT to_tsvector('simple', 'École—Über «x» a-é1 €5 <é>z</é> É.txt'), to_tsquery('french', 'Écoles')";
         let lexemes = "'a':4 'a-é1':3 'txt':11 'z':8 '«x»':2 'É':10 'École—Über':1 'é':7,9 'é1':5 '€5':6|'Écol'";
         assert_eq!(cluster.run(search).await, lexemes, "{name}");
+        let spaces = r"SELECT to_tsvector('simple', t) @@ websearch_to_tsquery('simple', t), length(t::tsvector)
+            FROM (VALUES (E'10\u00a0kg'), (E'a\u3000b')) texts (t)";
+        assert_eq!(cluster.run(spaces).await, "t|1\nt|1", "{name}");
     }
+    cluster.run("CREATE DATABASE icu LOCALE_PROVIDER icu ICU_LOCALE 'en-US' LOCALE 'C'").await;
+    cluster.connect("root", "icu").await;
+    assert_eq!(cluster.run("SELECT to_tsvector('simple', 'ÜBER €'), lower('Ü')").await, "'Über':1 '€':2|ü");
+    assert!(cluster.fails("CREATE DATABASE other TEMPLATE plain LC_CTYPE 'C.UTF-8'").await.starts_with("22023"));
 }
 
 #[tokio::test(start_paused = true)]

@@ -29,8 +29,9 @@ pub(super) fn select(mut oids: Renumbering<'_>, scope: &TableScope) -> SqlResult
     if defaults[0] != defaults[1] || oids.source.order_version(root.database) != version {
         tables.iter().try_for_each(|table| check_independent_of_collation(table, defaults, version))?;
     }
-    let letters_differ = oids.source.has_ascii_ctype(root.database) != oids.target.has_ascii_ctype(schema.database);
-    if letters_differ || oids.source.order_version(root.database) != version {
+    let rules_of =
+        |catalog: &catalog::Catalog, database| catalog.database_by_oid(database).map(|it| it.text_search_rules());
+    if rules_of(oids.source, root.database) != rules_of(oids.target, schema.database) {
         tables.iter().try_for_each(check_without_text_search)?;
     }
     let objects = statistics_objects(&oids, &tables, scope, schema.oid);

@@ -86,6 +86,21 @@ impl DatabaseDescriptor {
         self.collate.as_deref().unwrap_or(DEFAULT_LOCALE)
     }
 
+    /// Whether only ASCII characters are letters under the default collation.
+    pub fn has_ascii_ctype(&self) -> bool {
+        let ctype = self.builtin_locale.as_deref().unwrap_or(self.ctype());
+        self.order_version == types::OrderVersion::V2 && self.icu_locale.is_none() && ctype == "C"
+    }
+
+    /// Text search follows `LC_CTYPE` under every provider.
+    pub fn text_search_rules(&self) -> types::text_search::Rules {
+        let version = self.order_version;
+        types::text_search::Rules {
+            version,
+            has_ascii_ctype: version == types::OrderVersion::V2 && self.ctype() == "C",
+        }
+    }
+
     pub fn ctype(&self) -> &str {
         self.ctype.as_deref().unwrap_or(DEFAULT_LOCALE)
     }

@@ -276,9 +276,8 @@ fn composite(oid: Oid, table: &TableDescriptor) -> Arc<UserType> {
 
 impl Definitions for CatalogDefinitions<'_> {
     fn text_search_rules(&self) -> types::text_search::Rules {
-        let (catalog, database) = (self.catalog, self.path.database);
-        let (version, has_ascii_ctype) = (catalog.order_version(database), catalog.has_ascii_ctype(database));
-        types::text_search::Rules { version, has_ascii_ctype }
+        let database = self.catalog.unrecorded_database(self.path.database);
+        database.map_or(types::text_search::Rules::FIRST, crate::DatabaseDescriptor::text_search_rules)
     }
 
     fn user_type(&self, oid: Oid) -> Option<Arc<UserType>> {

@@ -46,13 +46,10 @@ impl Catalog {
 
     /// Whether only ASCII characters are letters under the default collation. That never changes either.
     pub fn has_ascii_ctype(&self, database: Oid) -> bool {
-        self.unrecorded_database(database).is_some_and(|database| {
-            let ctype = database.builtin_locale.as_deref().unwrap_or(database.ctype());
-            database.order_version == types::OrderVersion::V2 && database.icu_locale.is_none() && ctype == "C"
-        })
+        self.unrecorded_database(database).is_some_and(crate::DatabaseDescriptor::has_ascii_ctype)
     }
 
-    fn unrecorded_database(&self, oid: Oid) -> Option<&crate::DatabaseDescriptor> {
+    pub(super) fn unrecorded_database(&self, oid: Oid) -> Option<&crate::DatabaseDescriptor> {
         match &self.objects.descriptors.get(&(DescriptorKind::Database, oid))?.descriptor {
             Descriptor::Database(database) => Some(database),
             _ => None,

@@ -66,6 +66,14 @@ impl LocaleOptions {
             Some(template) => use_code_points(editor, database, &format!(" with template \"{}\"", template.name)),
             None => {}
         }
+        let letters = |it: &DatabaseDescriptor| (it.has_ascii_ctype(), it.text_search_rules());
+        if let Some(template) = template.filter(|template| !is_blank && letters(template) != letters(database)) {
+            let [new, old] = [&*database, template].map(DatabaseDescriptor::ctype);
+            let message =
+                format!("new LC_CTYPE ({new}) is incompatible with the LC_CTYPE of the template database ({old})");
+            return Err(SqlError::invalid_parameter(message)
+                .with_hint("Use the same LC_CTYPE as in the template database, or use template0 as template."));
+        }
         check_case_mapping(editor, database);
         Ok(())
     }

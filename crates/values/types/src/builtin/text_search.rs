@@ -30,8 +30,18 @@ pub struct Rules {
 
 impl Rules {
     pub const NEWEST: Rules = Rules { version: OrderVersion::V2, has_ascii_ctype: false };
-    pub const OTHERS: [Rules; 2] =
-        [Rules { version: OrderVersion::V1, ..Rules::NEWEST }, Rules { has_ascii_ctype: true, ..Rules::NEWEST }];
+    pub const FIRST: Rules = Rules { version: OrderVersion::V1, ..Rules::NEWEST };
+    pub const OTHERS: [Rules; 2] = [Rules::FIRST, Rules { has_ascii_ctype: true, ..Rules::NEWEST }];
+
+    /// As in the C library, a space that forbids a line break is none.
+    pub fn is_space(self, c: char) -> bool {
+        let is_joining = || self.has_ascii_ctype || matches!(c, '\u{85}' | '\u{a0}' | '\u{2007}' | '\u{202f}');
+        c.is_whitespace() && (c.is_ascii() || self.version == OrderVersion::V1 || !is_joining())
+    }
+
+    pub fn trim_start(self, text: &str) -> &str {
+        text.trim_start_matches(|c| self.is_space(c))
+    }
 }
 
 /// The dictionaries of each token type, in the order in which they are consulted. Sorted by token type.

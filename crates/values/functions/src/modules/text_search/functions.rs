@@ -191,10 +191,11 @@ fn to_vector(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
 fn to_query(
     call: &Call<'_>,
     args: &[&Datum],
-    parse: fn(&str, query_text::Normalize<'_>) -> SqlResult<TsQuery>,
+    parse: fn(&str, types::text_search::Rules, query_text::Normalize<'_>) -> SqlResult<TsQuery>,
 ) -> SqlResult<Datum> {
     let (config, args) = configured(call, args)?;
-    parse(FromDatum::from_datum(args[0])?, &|term| config.query(&term, true)).map(Datum::custom)
+    let rules = call.ctx.environment.text_search_rules();
+    parse(FromDatum::from_datum(args[0])?, rules, &|term| config.query(&term, true)).map(Datum::custom)
 }
 
 fn words_to_query<const AS_PHRASE: bool>(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {

@@ -1,6 +1,7 @@
 //! Lexemes as tsvector and tsquery literals write them.
 
 use crate::binary::{Input, insufficient};
+use crate::text_search::Rules;
 use sqlstate::{SqlError, SqlResult};
 
 pub const BYTES_MAX: usize = 2046;
@@ -13,13 +14,13 @@ pub fn weight_of(letter: char) -> Option<u8> {
 }
 
 /// Reads a quoted lexeme, or a bare one up to a blank, a colon or one of `delimiters`. `None` is a syntax error.
-pub(super) fn take(rest: &mut &str, delimiters: &[char]) -> Option<String> {
+pub(super) fn take(rest: &mut &str, delimiters: &[char], rules: Rules) -> Option<String> {
     interrupt::checkpoint();
     let is_quoted = rest.starts_with('\'');
     let mut chars = rest[usize::from(is_quoted)..].chars();
     let mut lexeme = String::new();
     loop {
-        let is_end = |c: char| c.is_whitespace() || delimiters.contains(&c) || c == ':' && !lexeme.is_empty();
+        let is_end = |c: char| rules.is_space(c) || delimiters.contains(&c) || c == ':' && !lexeme.is_empty();
         if !is_quoted && chars.clone().next().is_none_or(is_end) {
             break;
         }

@@ -10,7 +10,10 @@ use sqlstate::{SqlError, SqlResult};
 
 pub(crate) const TYPE: CustomType = CustomType {
     is: |ty| ty == SqlType::TSQUERY,
-    parse: |text, _, _| super::query_text::parse(text, &|term| Ok(Some(Node::Term(term)))).map(Datum::custom),
+    parse: |text, _, ctx| {
+        let rules = ctx.environment.text_search_rules();
+        super::query_text::parse(text, rules, &|term| Ok(Some(Node::Term(term)))).map(Datum::custom)
+    },
     receive: |input, _, _| receive(input).map(Datum::custom),
     load: None,
     ordered: true,

@@ -2,6 +2,7 @@
 
 use super::lexeme;
 use super::query::{Node, Operator, Term, TsQuery, deeper};
+use crate::text_search::Rules;
 use sqlstate::{SqlError, SqlResult};
 
 const OPERATOR_CHARS: [char; 6] = ['!', '&', '|', '(', ')', '<'];
@@ -50,16 +51,17 @@ impl Part {
 struct Parser<'a> {
     text: &'a str,
     rest: &'a str,
+    rules: Rules,
     normalize: Normalize<'a>,
 }
 
-pub fn parse(text: &str, normalize: Normalize<'_>) -> SqlResult<TsQuery> {
-    if text.trim().is_empty() {
+pub fn parse(text: &str, rules: Rules, normalize: Normalize<'_>) -> SqlResult<TsQuery> {
+    if rules.trim_start(text).is_empty() {
         return Ok(TsQuery(None));
     }
-    let mut parser = Parser { text, rest: text, normalize };
+    let mut parser = Parser { text, rest: text, rules, normalize };
     let part = parser.expression(0, 0)?;
-    if parser.rest.trim().is_empty() { Ok(TsQuery(part.node)) } else { Err(parser.error("syntax error")) }
+    if rules.trim_start(parser.rest).is_empty() { Ok(TsQuery(part.node)) } else { Err(parser.error("syntax error")) }
 }
 
 impl Parser<'_> {
@@ -68,7 +70,7 @@ impl Parser<'_> {
     }
 
     fn accept(&mut self, symbol: &str) -> bool {
-        self.rest = self.rest.trim_start();
+        self.rest = self.rules.trim_start(self.rest);
         self.rest.strip_prefix(symbol).map(|rest| self.rest = rest).is_some()
     }
 
@@ -115,7 +117,7 @@ impl Parser<'_> {
     }
 
     fn term(&mut self) -> Option<Term> {
-        let mut term = Term::plain(&lexeme::take(&mut self.rest, &OPERATOR_CHARS)?);
+        let mut term = Term::plain(&lexeme::take(&mut self.rest, &OPERATOR_CHARS, self.rules)?);
         if let Some(modifiers) = self.rest.strip_prefix(':') {
             self.rest = modifiers.trim_start_matches(|c| c == '*' || lexeme::weight_of(c).is_some());
             let modifiers = &modifiers[..modifiers.len() - self.rest.len()];
@@ -127,11 +129,16 @@ impl Parser<'_> {
 }
 
 /// Words, "quoted phrases", `or` and `-`. No text is a syntax error.
-pub fn parse_web_search(text: &str, normalize: Normalize<'_>) -> SqlResult<TsQuery> {
-    let is_separator = |c: char| c.is_whitespace() || OPERATOR_CHARS.contains(&c) || c == ':';
+pub fn parse_web_search(text: &str, rules: Rules, normalize: Normalize<'_>) -> SqlResult<TsQuery> {
+    let is_separator = |c: char| rules.is_space(c) || OPERATOR_CHARS.contains(&c) || c == ':';
     let (mut alternatives, mut conjunction, mut after_operand) = (None, None, false);
     let mut rest = text.trim_start_matches(is_separator);
     while !rest.is_empty() {
+        if let Some(after) = after_or(rest, rules).filter(|_| after_operand) {
+            alternatives = Node::join(alternatives, Operator::Or, conjunction.take())?;
+            (rest, after_operand) = (after.trim_start_matches(is_separator), false);
+            continue;
+        }
         let operand = rest.trim_start_matches(|c| c == '-' || is_separator(c));
         let negations = rest[..rest.len() - operand.len()].matches('-').count();
         let (words, after) = match operand.strip_prefix('"') {
@@ -139,18 +146,16 @@ pub fn parse_web_search(text: &str, normalize: Normalize<'_>) -> SqlResult<TsQue
             None => operand.split_at(operand.find(|c| is_separator(c) || c == '"').unwrap_or(operand.len())),
         };
         rest = after.trim_start_matches(is_separator);
-        let is_or = after_operand
-            && negations == 0
-            && !operand.starts_with('"')
-            && words.eq_ignore_ascii_case("or")
-            && !rest.is_empty();
-        after_operand = !is_or;
-        if is_or {
-            alternatives = Node::join(alternatives, Operator::Or, conjunction.take())?;
-        } else {
-            let node = (0..negations).try_fold(normalize(Term::plain(words))?, |node, _| Node::not(node))?;
-            conjunction = Node::join(conjunction, Operator::And, node)?;
-        }
+        let node = (0..negations).try_fold(normalize(Term::plain(words))?, |node, _| Node::not(node))?;
+        (conjunction, after_operand) = (Node::join(conjunction, Operator::And, node)?, true);
     }
     Node::join(alternatives, Operator::Or, conjunction).map(TsQuery)
+}
+
+/// What follows the word `or` at the start of the text. It is an ordinary word if only one character follows it, besides spaces.
+fn after_or(text: &str, rules: Rules) -> Option<&str> {
+    let (_, after) = text.split_at_checked(2).filter(|(word, _)| word.eq_ignore_ascii_case("or"))?;
+    let continues_word = |c: char| "-_".contains(c) || c.is_alphanumeric() && (c.is_ascii() || !rules.has_ascii_ctype);
+    let further = after.strip_prefix(|c| !continues_word(c))?;
+    (!rules.trim_start(further).is_empty()).then_some(after)
 }

@@ -13,7 +13,7 @@ use sqlstate::{SqlError, SqlResult};
 
 pub(crate) const TYPE: CustomType = CustomType {
     is: |ty| ty == SqlType::TSVECTOR,
-    parse: |text, _, _| parse(text).map(Datum::custom),
+    parse: |text, _, ctx| parse(text, ctx.environment.text_search_rules()).map(Datum::custom),
     receive: |input, _, _| receive(input).map(Datum::custom),
     load: Some(|body, _| load(body).map(Datum::custom)),
     ordered: true,
@@ -163,11 +163,11 @@ impl TsVector {
     }
 }
 
-fn parse(text: &str) -> SqlResult<TsVector> {
+fn parse(text: &str, rules: crate::text_search::Rules) -> SqlResult<TsVector> {
     let error = |problem: &str| SqlError::new(sqlstate::SYNTAX_ERROR, format!("{problem} in tsvector: \"{text}\""));
-    let (mut rest, mut entries) = (text.trim_start(), Vec::new());
+    let (mut rest, mut entries) = (rules.trim_start(text), Vec::new());
     while !rest.is_empty() {
-        let lexeme = lexeme::take(&mut rest, &[]).ok_or_else(|| error("syntax error"))?;
+        let lexeme = lexeme::take(&mut rest, &[], rules).ok_or_else(|| error("syntax error"))?;
         lexeme::check_length(&lexeme)?;
         let mut positions = Vec::new();
         while let Some(after) = rest.strip_prefix(if positions.is_empty() { ':' } else { ',' }) {
@@ -181,11 +181,11 @@ fn parse(text: &str) -> SqlResult<TsVector> {
             rest = &rest[usize::from(weight.is_some())..];
             positions.push(Position::new(index as usize, weight.unwrap_or(0)));
         }
-        if !positions.is_empty() && rest.starts_with(|c: char| !c.is_whitespace()) {
+        if !positions.is_empty() && rest.starts_with(|c: char| !rules.is_space(c)) {
             return Err(error("syntax error"));
         }
         entries.push(Entry { lexeme, positions });
-        rest = rest.trim_start();
+        rest = rules.trim_start(rest);
     }
     Ok(TsVector::new(entries))
 }

@@ -101,7 +101,7 @@ fn is_word_char(c: char) -> bool {
 }
 
 fn is_space(c: char) -> bool {
-    c.is_whitespace() && !matches!(c, '\u{85}' | '\u{a0}' | '\u{2007}' | '\u{202f}')
+    types::text_search::Rules::NEWEST.is_space(c)
 }
 
 fn xml_name(text: &str) -> Option<usize> {
