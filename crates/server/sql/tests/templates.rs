@@ -79,14 +79,21 @@ async fn values_of_type_oid_follow_their_objects_unless_they_may_be_numbers() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_name_in_a_row_literal_follows_its_object() {
+async fn a_name_in_a_row_follows_its_object_or_is_refused() {
     let mut cluster = Cluster::start(1, &ExternalDir::in_memory()).await;
-    let objects = "CREATE TABLE t (id int); CREATE TYPE link AS (one regclass, many regclass[]);
-        CREATE VIEW v AS SELECT '(t,{t})'::link AS single, '{\"(t,{t})\"}'::link[] AS list";
+    let objects =
+        "CREATE TABLE t (id int); CREATE TYPE link AS (one regclass); CREATE TYPE span AS RANGE (subtype = regclass);
+        CREATE VIEW v AS SELECT ROW('t')::link AS link, span('t', 't', '[]'), '{t}'::regclass[] AS list";
     cluster.run(objects).await;
+    for literal in ["'(t)'::link", "'{(t)}'::link[]", "'[t,t]'::span"] {
+        cluster.run(&format!("SELECT {literal}")).await;
+        for definition in ["CREATE VIEW w AS SELECT $", "ALTER TABLE t ADD CHECK ($ IS NOT NULL)"] {
+            assert!(cluster.fails(&definition.replace('$', literal)).await.starts_with("0A000"), "{literal}");
+        }
+    }
     cluster.run("CREATE DATABASE copy TEMPLATE cairn").await;
     cluster.connect("root", "copy").await;
-    assert_eq!(cluster.run("TABLE v").await, "(t,{t})|{\"(t,{t})\"}");
+    assert_eq!(cluster.run("TABLE v").await, "(t)|[t,t]|{t}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -25,6 +25,29 @@ pub trait Definitions: Send + Sync {
         crate::text_search::Rules::NEWEST
     }
 
+    /// Whether the test holds for the type, or for the type of any element, field or bound within it.
+    fn any_part(&self, ty: SqlType, test: &dyn Fn(SqlType) -> bool) -> bool {
+        let (mut pending, mut seen) = (vec![ty], std::collections::BTreeSet::new());
+        while let Some(ty) = pending.pop() {
+            let scalar = ty.element().unwrap_or(ty);
+            if test(scalar) {
+                return true;
+            }
+            if scalar.user_id().is_some()
+                && seen.insert(scalar.oid)
+                && let Some(definition) = self.user_type(scalar.oid)
+            {
+                match &definition.shape {
+                    TypeShape::Composite(fields) => pending.extend(fields.iter().map(|field| field.ty)),
+                    TypeShape::Domain(domain) => pending.push(domain.base()),
+                    TypeShape::Range { value_type, .. } => pending.push(*value_type),
+                    TypeShape::Enum(_) => {}
+                }
+            }
+        }
+        false
+    }
+
     /// PostgreSQL's `format_type`: [`crate::format_type`] for all types.
     fn format_type(&self, oid: Oid, typmod: Option<i32>) -> String {
         let ty = SqlType::from(oid);

@@ -99,24 +99,6 @@ impl Datum {
                 if let Ok(remapped) = copy_value(&mut &old[..], &mut new, map, 0).and_then(|()| take(&mut &new[..])) {
                     *self = remapped;
                 }
-                self.remap_fields(map);
-            }
-            _ => {}
-        }
-    }
-
-    /// A stored row lacks the types of its fields, so each OID in it counts as a name.
-    fn remap_fields(&mut self, map: OidMap<'_>) {
-        match self {
-            Datum::Array(array) => Arc::make_mut(array).elements.iter_mut().for_each(|it| it.remap_fields(map)),
-            Datum::Record(record) => {
-                for field in &mut Arc::make_mut(record).fields {
-                    match field {
-                        Datum::Oid(oid) => *oid = map(Oid(*oid)).0,
-                        Datum::Array(array) if array.element.is_reg() => field.remap(SqlType::UNKNOWN, map),
-                        _ => field.remap_fields(map),
-                    }
-                }
             }
             _ => {}
         }

@@ -13,7 +13,7 @@ use keyspace::TableId;
 use planner::plan::write::inverted_classes;
 use sqlstate::SqlError;
 use types::keys::KeyForm;
-use types::{Collation, Definitions, KeyFormat, OBJECT_OID_MAX, Oid, SqlType, TypeShape};
+use types::{Collation, Definitions, KeyFormat, OBJECT_OID_MAX, Oid, SqlType};
 
 use super::oids::Renumbering;
 use crate::protocol::{KeptOids, KeyPart, OidColumns, OidKey};
@@ -89,7 +89,7 @@ impl StoredOids {
 
 pub(crate) fn foreign_oids(place: &str) -> SqlError {
     SqlError::not_supported(format!("replacing the OIDs in {place}"))
-        .with_detail("The backup is of another cluster, so its OIDs may name unrelated roles or objects here.")
+        .with_detail("The restored objects get new OIDs, so the old ones would name nothing, or unrelated roles and objects.")
         .with_hint(
             "Restore the whole backup into a new cluster and copy the data with pg_dump. Or restore with --keep-oids, or \
              WITH (keep_oids), and correct the columns that the result names.",
@@ -126,35 +126,13 @@ impl Finder<'_> {
         }
     }
 
-    /// Like [`Finder::is_replaced`], and also for the parts of rows and ranges.
-    fn holds_oids(&self, ty: SqlType, definitions: &dyn Definitions) -> bool {
-        let (mut pending, mut seen) = (vec![ty], BTreeSet::new());
-        while let Some(ty) = pending.pop() {
-            let scalar = ty.element().unwrap_or(ty);
-            if self.is_replaced(scalar) {
-                return true;
-            }
-            if scalar.user_id().is_some()
-                && seen.insert(scalar.oid)
-                && let Some(definition) = definitions.user_type(scalar.oid)
-            {
-                match &definition.shape {
-                    TypeShape::Composite(fields) => pending.extend(fields.iter().map(|field| field.ty)),
-                    TypeShape::Domain(domain) => pending.push(domain.base()),
-                    TypeShape::Range { value_type, .. } => pending.push(*value_type),
-                    TypeShape::Enum(_) => {}
-                }
-            }
-        }
-        false
-    }
-
     /// The error names a part of the table that cannot follow the new values.
     fn add(&self, table: &TableDescriptor, found: &mut StoredOids) -> Result<(), String> {
         let path = SearchPath::empty(table.database);
         let definitions = self.source.definitions(&path);
-        let is_affected =
-            |it: &&ColumnDescriptor| self.holds_oids(it.ty, &definitions) || it.is_generated_from_table_oid();
+        let is_affected = |it: &&ColumnDescriptor| {
+            definitions.any_part(it.ty, &|ty| self.is_replaced(ty)) || it.is_generated_from_table_oid()
+        };
         let columns: Vec<_> = table.visible_columns().filter(is_affected).collect();
         for column in columns.iter().filter(|_| table.stores_rows()) {
             let description = format!("column \"{}\" of \"{}\"", column.name, table.name);

@@ -103,6 +103,9 @@ impl Binder<'_> {
             .and_then(|at| stored_at(at).or_else(|| stored_at(StoredQuery::second_position(at))))
         {
             Some(stored) => stored.value().cloned(),
+            None if (self.is_definition || self.recorder.is_some()) && nests_names(ty, &self.definitions()) => {
+                return Err(self.placed(at)(nested_names()));
+            }
             None => checks.collect(|| self.read_literal(&text, ty)).map_err(self.placed(own_position.unwrap_or(at)))?,
         };
         if !checks.is_empty() {
@@ -329,6 +332,17 @@ pub(super) fn is_read_verbatim(ty: SqlType) -> bool {
 /// Whether the text form of the type, or of its elements, is the name of a catalog object: `regclass` and the like.
 pub(super) fn names_objects(ty: SqlType) -> bool {
     ty.element().unwrap_or(ty).is_reg()
+}
+
+/// Whether the type has such names within a row or a range. A stored constant lacks the types of those, so a copy of its database
+/// could not give them their new OIDs.
+fn nests_names(ty: SqlType, definitions: &dyn types::Definitions) -> bool {
+    !names_objects(ty.base()) && definitions.any_part(ty, &|part| part.base().is_reg())
+}
+
+fn nested_names() -> sqlstate::SqlError {
+    sqlstate::SqlError::not_supported("a literal row or range with names of objects in a definition")
+        .with_hint("Write a constructor, such as ROW('name'::regclass, 1).")
 }
 
 /// The settings that decide whether a text is a date.
