@@ -34,6 +34,9 @@ fn a_restore_keeps_the_schemas_of_partitions_and_names_the_columns_with_oids() {
     assert_eq!(process::psql(&operator.node.url, "SELECT to_regclass('hidden.u_rest')"), "hidden.u_rest\n");
     operator.prints("cairn restore b --table t --as v", r#"new OIDs in column "source""#);
     operator.prints("cairn restore b --database cairn --as copy", r#"new OIDs in column "source""#);
+    process::psql(&operator.node.url, "INSERT INTO t VALUES (0, 't')");
+    operator.fails_with("cairn backup create b; cairn restore b --database cairn --as dangling", "--keep-oids");
+    operator.prints("cairn restore b --database cairn --as dangling --keep-oids", r#"new OIDs in column "source""#);
 }
 
 #[test]

@@ -44,7 +44,8 @@ pub(crate) fn select(
     let source = &without_rewrites(source);
     let mut oids = Renumbering::new(source, target, first_oid);
     oids.is_foreign = is_foreign;
-    oids.is_strict = is_foreign && !scope.keeps_oids;
+    // In its own cluster, a table is restored among the objects that its values name.
+    oids.is_strict = (is_foreign || scope.database.is_some()) && !scope.keeps_oids;
     oids.replacements = roles::replacements(source, target, &scope.roles)?;
     let mut restored = match (&scope.database, &scope.table) {
         (Some(database), _) => database::select(oids, database),
