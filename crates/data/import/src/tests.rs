@@ -171,7 +171,9 @@ fn several_rows_of_units_need_the_same_flag() {
     let text = b"name,weight\n,kg\nsaw,heavy\naxe,2\n";
     assert!(read(text).starts_with("line 2: it looks like a row of units"));
     assert_eq!(read_with(text, &with(Treatment::Skip), None), "name text|weight text\nsaw|heavy\naxe|2");
-    assert!(read("code\nA\nB\nC\nD\nE\nF\n7\n").starts_with("code text\nA\n"));
+    assert!(read("code\nA\nB\n7\n").starts_with("code text\nA\n"));
+    assert!(read("name,size\nshirt,S\nshirt,M\nshoe,42\nboot,43\n").starts_with("name text|size text\nshirt|S\n"));
+    assert!(read("year,people,growth\n,1000,%\n2020,5300,1.5\n2021,5400,3.1\n").contains("--units"));
 }
 
 #[test]
@@ -259,12 +261,20 @@ fn totals_are_found_by_their_sums() {
         ("a;b\nx;10\ny;20\n", "Totaal;30"),
         ("a;b\nx;10\ny;25\nz;7\n", "Razem;42"),
         ("a,b\nx,10\ny,25\n", ",35"),
+        ("a,b\nx,10\ny,25\n", ",35\n,17.5"),
+        ("a,b\nx,10\ny,20\nz,31\n", "All,61\nAverage,20.33"),
+        ("a,b\nx,10\ny,20\nz,31\n", "Total,61\nAverage,20.33"),
+        ("a,b\nx,10\ny,20\nz,31\n", "Average,20.3"),
     ] {
         let text = format!("{rows}{totals}\n");
         assert!(read(&text).contains("--totals"), "{text}");
         assert_eq!(read_with(text.as_bytes(), &skip, None), read(rows));
     }
-    for rows in ["x,1\ny,2\n,3", "x,10\ny,20\nz,30", "x,10\ny,25\n,35\nz,1", "x,10\nTotal Oil,20"] {
+    let leading = "a,b,c\nAll regions,61,6\nx,10,1\ny,20,2\nz,31,3\n";
+    assert!(read(leading).starts_with("line 2: it looks like a row of totals"), "{}", read(leading));
+    for rows in
+        ["x,10\nAverage,20\ny,3", "x,1\ny,2\n,3", "x,10\ny,20\nz,30", "x,10\ny,25\n,35\nz,1", "x,10\nTotal Oil,20"]
+    {
         assert!(read(format!("a,b\n{rows}\n")).starts_with("a text|b bigint"), "{rows}");
     }
 }

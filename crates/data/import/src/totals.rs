@@ -13,6 +13,9 @@ const TOLERANCE: f64 = 0.005;
 /// A smaller number is often the sum of those above it by chance, as in 1, 2, 3.
 const UNNAMED_SUM_MIN: f64 = 10.0;
 
+const WORDS_FOR_MEANS: [&str; 8] =
+    ["average", "avg", "mean", "durchschnitt", "mittelwert", "moyenne", "promedio", "media"];
+
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Totals {
     /// The lines of those that have data below them.
@@ -30,8 +33,11 @@ pub(crate) struct TotalsFinder {
     /// Of all rows, and of those since the previous totals.
     overall: Sums,
     of_group: Sums,
-    /// The line of the latest row, if only its numbers suggest totals. That counts only at the end of the file.
-    unnamed: Option<u64>,
+    /// The line of the latest row, if only its numbers suggest totals or means, with the sums above it. That counts only at the end
+    /// of the file, or before a row of means.
+    unnamed: Option<(u64, Sums)>,
+    /// The line and the numbers of the first row, if it has a label.
+    first: Option<(u64, Vec<Amount>)>,
 }
 
 impl TotalsFinder {
@@ -48,8 +54,12 @@ impl TotalsFinder {
         data.chain(record)
     }
 
-    pub fn finish(self) -> Totals {
-        let last = self.held.first().map(|totals| totals.line).or(self.unnamed);
+    pub fn finish(mut self) -> Totals {
+        // The sums include the first row, so they are twice its numbers if it has the totals of the others.
+        let doubled = |amounts: &[Amount]| Vec::from_iter(amounts.iter().map(|it| it.map(|it| Some(it? * 2.0))));
+        let leading = self.first.filter(|(_, amounts)| is_large(amounts) && self.overall.are_all(&doubled(amounts), 4));
+        self.inner.extend(leading.map(|(line, _)| line));
+        let last = self.held.first().map(|totals| totals.line).or(self.unnamed.map(|(line, _)| line));
         Totals { inner: self.inner, last, has_footer: self.held.len() > 1 }
     }
 
@@ -60,7 +70,15 @@ impl TotalsFinder {
         let has_sum = |sums: &Sums| sums.are_all(&amounts, 1) || sums.has_one(&amounts);
         let is_totals = layout.looks_like_totals(record)
             || record.cells.iter().any(is_label) && (has_sum(&self.of_group) || has_sum(&self.overall));
-        self.unnamed = self.is_unnamed_totals(record, &amounts, layout).then_some(record.line);
+        if !self.unnamed.as_ref().is_some_and(|(_, above)| above.has_mean(&amounts)) {
+            let names_means = |cell: &Cell| WORDS_FOR_MEANS.iter().any(|it| cell.text.trim().eq_ignore_ascii_case(it));
+            let is_summary = self.is_unnamed_totals(record, &amounts, layout)
+                || self.overall.has_mean(&amounts) && record.cells.iter().any(names_means);
+            self.unnamed = is_summary.then(|| (record.line, self.overall.clone()));
+        }
+        if self.overall.0.is_empty() && amounts.contains(&[None; 2]) {
+            self.first = Some((record.line, amounts.clone()));
+        }
         if is_totals {
             self.of_group = Sums::default();
         } else {
@@ -73,7 +91,7 @@ impl TotalsFinder {
     /// A row with a label that is no known word for totals needs more evidence than one with an empty field in its place.
     fn is_unnamed_totals(&self, record: &Record, amounts: &[Amount], layout: &Layout) -> bool {
         let texts = || record.cells.iter().zip(amounts).filter(|(_, amount)| **amount == [None; 2]).map(|it| it.0);
-        amounts.iter().flatten().flatten().any(|amount| amount.abs() >= UNNAMED_SUM_MIN)
+        is_large(amounts)
             && texts().next().is_some()
             && !texts().any(|cell| layout.is_deliberate(cell))
             && if texts().all(Cell::is_blank) {
@@ -99,7 +117,7 @@ fn amount(cell: &Cell) -> Amount {
 }
 
 /// For each column: its sum under each decimal mark, and how many of its numbers are not zero.
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Sums(Vec<([f64; 2], u64)>);
 
 impl Sums {
@@ -128,6 +146,19 @@ impl Sums {
     fn has_one(&self, amounts: &[Amount]) -> bool {
         self.terms(amounts).any(|terms| terms > 1)
     }
+
+    /// True if one number of the row is the mean of several, rounded to a tenth or finer.
+    fn has_mean(&self, amounts: &[Amount]) -> bool {
+        self.0.iter().zip(amounts).filter(|((_, count), _)| *count > 1).any(|((sums, count), amount)| {
+            let is_mean =
+                |(sum, it): (&f64, &Option<f64>)| it.is_some_and(|it| (it - sum / *count as f64).abs() <= 0.05);
+            sums.iter().zip(amount).any(is_mean)
+        })
+    }
+}
+
+fn is_large(amounts: &[Amount]) -> bool {
+    amounts.iter().flatten().flatten().any(|amount| amount.abs() >= UNNAMED_SUM_MIN)
 }
 
 fn is_nonzero(amount: &Amount) -> bool {

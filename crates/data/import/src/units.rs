@@ -26,7 +26,11 @@ pub(crate) fn lines(
 ) -> Option<RangeInclusive<u64>> {
     let units = (1..=ROWS_MAX.min(rows.len())).rev().find_map(|count| {
         let (top, below) = rows.split_at(count);
-        top.iter().map(|row| as_units(row, below, options, &is_deliberate)).collect::<Option<Vec<_>>>()
+        let units: Vec<_> =
+            top.iter().map(|row| as_units(row, below, options, &is_deliberate)).collect::<Option<_>>()?;
+        // A column of sizes or floors may begin with several words.
+        let is_plausible = count == 1 || units[0].words > 1 || !units[0].is_named && top[0].cells.len() > 1;
+        is_plausible.then_some(units)
     })?;
     // Below units without a name, a row with a name and only one word is more likely data.
     let last = units.iter().rposition(|row| units[0].is_named || !row.is_named || row.words > 1)?;
@@ -60,7 +64,8 @@ fn as_units(
         false => !is_measure(cell) || !is_named && has_unit(cell) && !values(column).any(has_unit),
     };
     let (words, others): (Vec<_>, Vec<_>) = measured.into_iter().partition(is_word);
-    let lacks_name = !is_named && (0..record.cells.len()).any(|it| !has_measures(it) && values(it).next().is_some());
+    let is_for_names = |column: usize| column == 0 && is_null(&record.cells[0]) || !has_measures(column);
+    let lacks_name = !is_named && (0..record.cells.len()).any(|it| is_for_names(it) && values(it).next().is_some());
     let measures = others.iter().filter(|(_, cell)| !lacks_name && is_measure(cell)).count();
     (words.len() > measures).then_some(Units { words: words.len(), is_named })
 }
