@@ -121,6 +121,14 @@ fn an_erasure_leaves_no_value_in_the_statistics() {
     psql(url, "UPDATE person SET friend = NULL; UPDATE person SET email = 'secret' || id WHERE team = 1; ANALYZE");
     let samples = "SELECT count(*) > 0 FROM pg_stats WHERE concat(most_common_vals, histogram_bounds) LIKE '%secret%'";
     assert_eq!(psql(url, samples), "t\n");
+    psql(
+        url,
+        "CREATE FUNCTION keep() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END';
+         CREATE TRIGGER keep BEFORE DELETE ON person FOR EACH ROW EXECUTE FUNCTION keep();
+         ALTER TABLE person ENABLE ALWAYS TRIGGER keep",
+    );
+    operator.fails_with("cairn tenant erase 1", "a trigger has kept a row");
+    psql(url, "DROP TRIGGER keep ON person");
     operator.shell("cairn tenant erase 1").unwrap();
     assert_eq!(psql(url, samples), "f\n");
 }

@@ -28,6 +28,9 @@ pub async fn run(peer: &Peer, id: &str, source: Option<&Peer>) -> Result<(u64, u
     let mut needed = keep_outside_references(peer, &rows).await?;
     for Member { table, condition, .. } in rows.members.iter().rev() {
         peer.run(&format!("DELETE FROM {table} WHERE {condition}")).await?;
+        if peer.value(&format!("SELECT EXISTS (SELECT FROM {table} WHERE {condition})")).await? == "t" {
+            return Err(Failure(format!("nothing was changed, because a trigger has kept a row of {table}")));
+        }
     }
     let mut restored = 0;
     if let Some(source) = source {
