@@ -10,9 +10,12 @@ impl IndexDescriptor {
         self.shards.or(self.buckets.map(|buckets| buckets.count))
     }
 
-    /// The position of the key part that names an entry's bucket.
+    /// The position in the stored key of the part that names an entry's bucket.
     pub fn bucket_part(&self) -> Option<usize> {
         let column = self.buckets?.column;
+        if self.first_equal_part().is_some() {
+            return Some(0);
+        }
         self.columns.iter().position(|part| part.column == column && part.collation.is_none())
     }
 

@@ -56,7 +56,7 @@ pub fn buckets_of(
     let tenancy = table.tenancy.as_ref().filter(|_| index.shards.is_none() && !index.deferrable)?;
     if !matches!(index.method, IndexMethod::BTree | IndexMethod::Hash) || !index.exclusion.is_empty() {
         let begins_with_home = match index.first_equal_part() {
-            Some(part) => *part == index.columns[0] && *part == IndexColumn::new(tenancy.home),
+            Some(part) => *part == IndexColumn::new(tenancy.home),
             None => scalar_lead(table, index) == Some(tenancy.home),
         };
         return begins_with_home.then(|| at_home(tenancy));

@@ -58,7 +58,8 @@ impl BucketFormat {
         let (ty, position) = found.map(|(column, position)| (column.ty, position)).ok_or_else(|| not_stored(table))?;
         let part = index.bucket_part();
         let is_tenant = table.tenancy.as_ref().is_some_and(|tenancy| tenancy.is_direct && tenancy.home == column);
-        let tenant = (is_tenant && part == Some(0)).then(|| ValueEncoding::new(ty, index.columns[0].descending));
+        let descending = index.columns[0].descending && index.exclusion.is_empty();
+        let tenant = (is_tenant && part == Some(0)).then(|| ValueEncoding::new(ty, descending));
         let storage = table.primary().filter(|primary| primary.is_home_storage());
         let locates_rows = index.primary && storage.is_some_and(|storage| storage.columns[1..] == index.columns[..]);
         Ok(Some(BucketFormat { count, ty, position, part, has_directory, tenant, locates_rows }))
