@@ -241,15 +241,6 @@ DROP MATERIALIZED VIEW total
 -- case: untouched column
 UPDATE item SET b = b WHERE id = 2 RETURNING *
 
--- case: plain parameter
-SELECT $1::int
-
--- case: sequence grant
-SELECT nextval('ticket') > 0
-
--- case: reused transaction
-SELECT sum(b) FROM item
-
 -- case: row id slice
 SET cairn.fast_paths = on
 BEGIN; UPDATE account SET n = 5 WHERE id = 1; INSERT INTO history VALUES (1); COMMIT

@@ -34,10 +34,8 @@ DO $$ BEGIN FOR i IN 1..30000 LOOP PERFORM b FROM t WHERE id = i; END LOOP; END 
 -- off: cairn.disabled_fast_paths=early pruning
 CREATE TABLE p (k int PRIMARY KEY) PARTITION BY LIST (k);
 SELECT format('CREATE TABLE p%s PARTITION OF p FOR VALUES IN (%1$s)', i) FROM generate_series(1, 200) i \gexec
--- pgbench: -M prepared -t 500
--- rate:
-\set k random(1, 3)
-SELECT k FROM p WHERE k = :k;
+-- time:
+DO $$ BEGIN FOR i IN 1..300 LOOP EXECUTE 'SELECT k FROM p WHERE k = $1' USING i; END LOOP; END $$;
 
 -- case: simple expression
 -- off: cairn.disabled_fast_paths=simple expression
@@ -74,6 +72,7 @@ SELECT b FROM t WHERE id = :id;
 -- time:
 \timing off
 BEGIN;
+UPDATE t SET a = a WHERE id = 1;
 \timing on
 SELECT id FROM t WHERE b = 40000 FOR UPDATE;
 \timing off
@@ -227,7 +226,7 @@ SELECT pg_sleep(5);
 -- pgbench: -M prepared -t 10
 -- rate:
 \set id random(1, 50000)
-SELECT x.a, y.b, z.b FROM t x JOIN t y ON y.id = x.b JOIN t z ON z.id = y.b WHERE x.id = :id;
+UPDATE t SET a = (SELECT z.a FROM t y JOIN t z ON z.id = y.b WHERE y.id = t.b) WHERE id = :id;
 
 -- case: global read
 -- off: cairn.disabled_fast_paths=global read
@@ -305,12 +304,12 @@ ROLLBACK;
 
 -- case: parallel load
 -- off: cairn.disabled_fast_paths=parallel load
-CREATE TABLE w (LIKE t INCLUDING ALL);
+CREATE TABLE w (id int PRIMARY KEY, at timestamptz, document jsonb);
 -- time:
 \timing off
 BEGIN;
 \timing on
-\copy w (id) FROM PROGRAM 'seq 500000'
+\copy w FROM PROGRAM 'seq -f ''%.0f;2020-03-04 05:06:07+01;{"a": [1.5, 2.5, 3.5], "b": {"c": "text"}}'' 200000' (DELIMITER ';')
 \timing off
 ROLLBACK;
 
@@ -322,7 +321,7 @@ ROLLBACK;
 CREATE TABLE w (id uuid PRIMARY KEY, code uuid UNIQUE);
 -- pgbench: -M prepared -t 40
 -- rate:
-INSERT INTO w VALUES (gen_random_uuid(), gen_random_uuid());
+INSERT INTO w VALUES (md5(random()::text)::uuid, gen_random_uuid());
 
 -- case: postponed claim
 -- off: cairn.disabled_fast_paths=postponed claim
@@ -466,7 +465,9 @@ DROP DATABASE copy;
 -- case: write ahead
 -- off: cairn.disabled_fast_paths=write ahead
 -- time:
-CREATE TABLE w AS SELECT i, md5(i::text) FROM generate_series(1, 200000) i;
+CREATE TABLE w AS SELECT i, repeat(md5(i::text), 4) FROM generate_series(1, 1000000) i;
+CREATE INDEX ON w (i);
+SELECT count(*) FROM w WHERE i % 7 = 0;
 \timing off
 DROP TABLE w;
 
@@ -495,7 +496,7 @@ DO $$ BEGIN FOR i IN 1..300 LOOP PERFORM count(y.a) FROM t x JOIN t y ON y.id = 
 -- case: parallel sort
 -- off: cairn.disabled_fast_paths=parallel sort
 -- time:
-SELECT hashint4(g) FROM generate_series(1, 200000) g ORDER BY 1 OFFSET 199999;
+SELECT 'common prefix ' || hashint4(g) FROM generate_series(1, 500000) g ORDER BY 1 OFFSET 499999;
 
 -- case: score bound
 -- off: cairn.disabled_fast_paths=score bound
@@ -529,21 +530,3 @@ BEGIN;
 UPDATE wide SET n = n + 1;
 \timing off
 ROLLBACK;
-
--- case: plain parameter
--- off: cairn.disabled_fast_paths=plain parameter
--- pgbench: -M prepared -t 5000
--- rate:
-\set n 7
-SELECT ARRAY[:n, :n, :n, :n, :n, :n, :n, :n, :n, :n, :n, :n, :n, :n, :n, :n, :n, :n, :n, :n, :n, :n, :n, :n]::int[] IS NULL;
-
--- case: sequence grant
--- off: cairn.disabled_fast_paths=sequence grant
-CREATE SEQUENCE s CACHE 1000;
--- time:
-DO $$ BEGIN FOR i IN 1..50000 LOOP PERFORM nextval('s'); END LOOP; END $$;
-
--- case: reused transaction
--- off: cairn.disabled_fast_paths=reused transaction
--- time:
-DO $$ BEGIN FOR i IN 1..30000 LOOP PERFORM b FROM t WHERE id = i; COMMIT; END LOOP; END $$;

@@ -106,9 +106,6 @@ fast_paths! {
     ScoreBound: "score bound", 1;
     GroupedViewBuild: "grouped view build", 1;
     UntouchedColumn: "untouched column", 1;
-    PlainParameter: "plain parameter", 1;
-    SequenceGrant: "sequence grant", 1;
-    ReusedTransaction: "reused transaction", 1;
     TenantGuess: "tenant guess", 1;
 }
 

@@ -1,10 +1,10 @@
 //! [`TxnClient`], which begins transactions. A node has one, which all its sessions share.
 
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use env::sync::Mutex;
-use env::{BoxFuture, Budget, Env, FastPath, PinnedMemory};
+use env::{BoxFuture, Budget, Env, PinnedMemory};
 use keyspace::{Key, NodeId, RangeId, SpanSet, Timestamp, TxnId};
 use rpc::leader::Backoff;
 use rpc::local::LocalRanges;
@@ -21,7 +21,6 @@ use crate::metrics::Metrics;
 use crate::options::{Isolation, TxnOptions};
 use crate::oracle::{CatalogTimestamp, Oracle};
 use crate::readers::ReadProtection;
-use crate::reuse::SpareCores;
 use crate::route::{Directory, Router, Sent};
 use crate::scratch::Scratch;
 use crate::shared::Client;
@@ -32,8 +31,6 @@ use crate::{Transaction, TxnError, TxnResult, UnusedTimestamp};
 #[derive(Clone)]
 pub struct TxnClient {
     pub(crate) shared: Arc<Client>,
-    /// `None` in the client that a transaction uses for work of its own.
-    spares: Option<Arc<SpareCores>>,
 }
 
 impl TxnClient {
@@ -69,11 +66,11 @@ impl TxnClient {
             budget: None,
             pinned_memory: PinnedMemory::default(),
         };
-        TxnClient { shared: Arc::new(client), spares: Some(Arc::default()) }
+        TxnClient { shared: Arc::new(client) }
     }
 
     pub(crate) fn of(shared: Arc<Client>) -> TxnClient {
-        TxnClient { shared, spares: None }
+        TxnClient { shared }
     }
 
     /// Lets transactions call the replicas of this node directly.
@@ -167,27 +164,9 @@ impl TxnClient {
         settled: Option<Timestamp>,
         options: TxnOptions,
     ) -> Transaction {
-        let core = self.core(id, timestamp, options, |core| core.settled = settled);
-        Transaction::new(core, Some(self.protect_reads(timestamp.at)))
-    }
-
-    /// The state of a new transaction, which `adjust` may change before it is shared.
-    #[inline]
-    pub(crate) fn core(
-        &self,
-        id: TxnId,
-        timestamp: CatalogTimestamp,
-        options: TxnOptions,
-        adjust: impl FnOnce(&mut Core),
-    ) -> Arc<Core> {
-        let mut core = match &self.spares {
-            Some(spares) if options.fast_paths.take(FastPath::ReusedTransaction) => spares.take(&self.shared),
-            _ => Core::new(&self.shared, Weak::new()),
-        };
-        let unshared = Arc::get_mut(&mut core).expect("nothing else refers to a new or spare core");
-        unshared.begin(id, timestamp, options);
-        adjust(unshared);
-        core
+        let mut core = Core::new(&self.shared, id, timestamp, options);
+        core.settled = settled;
+        Transaction::new(Arc::new(core), Some(self.protect_reads(timestamp.at)))
     }
 
     /// Keeps the GC threshold below `at`, for a timestamp that is used outside a transaction. A fresh timestamp is safe until

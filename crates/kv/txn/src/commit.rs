@@ -57,7 +57,6 @@ use smallvec::SmallVec;
 
 use self::undecided::Undecided;
 use crate::buffer::{Batch, Write};
-use crate::emptied_list::empty;
 use crate::lock::release;
 use crate::route::touched_ranges::TouchedRanges;
 use crate::route::{Route, Shardable};
@@ -243,8 +242,6 @@ impl<'a> Commit<'a> {
         {
             self.core.fast_paths.count(FastPath::OnePhaseCommit);
             self.note_own_commit(&mutations);
-            empty(&mut mutations);
-            self.core.state.lock().spare_mutations = mutations;
             return Ok(at);
         }
         let anchor = self.short_anchor(mutations[0].key.clone()).await?;
@@ -401,9 +398,8 @@ impl<'a> Commit<'a> {
 
     /// The mutations from `from` on that fit into one request, and the key to resume at.
     fn batch(&self, from: &Key) -> TxnResult<(Vec<Mutation>, Option<Key>)> {
-        let mut state = self.core.state.lock();
+        let state = self.core.state.lock();
         let mut batch = Batch::new(if self.is_eager && *from == Key::MIN { 0 } else { self.request_bytes });
-        batch.writes = std::mem::take(&mut state.spare_mutations);
         let is_repeatable_read = self.core.modes.isolation() == Isolation::RepeatableRead;
         let changes_key = self.version_key.as_ref().map(|_| keyspace::catalog_changes_key());
         let mutation = |key: Key, write: Write| {

@@ -30,14 +30,6 @@ impl<T: Collection> Lazy<T> {
     pub fn if_used(&mut self) -> Option<&mut T> {
         self.0.as_deref_mut()
     }
-
-    /// Frees the collection.
-    #[inline]
-    pub fn reset(&mut self) {
-        if self.0.is_some() {
-            self.0 = None;
-        }
-    }
 }
 
 impl<T: Collection> Deref for Lazy<T> {

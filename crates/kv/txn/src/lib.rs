@@ -28,7 +28,7 @@
 //! | `forward/`, `speculation/` | transactions that run at the leader of a row, or on this node's replicas |
 //! | `branches.rs`, `changes.rs`, `export.rs`, `sequence.rs`, `splits.rs` | the other requests to ranges |
 //! | `state/`, `buffer/` | the state of one transaction: its read set, its locks and its write buffer |
-//! | `reuse.rs`, `emptied_list.rs`, `lazy.rs` | passing that state's memory to the next transaction |
+//! | `lazy.rs` | the parts of that state that most transactions never allocate |
 //! | `shared.rs`, `route/` | the state of the node: the range cache, and sending requests to leaders |
 //! | `readers.rs`, `load_control.rs` | the timestamps that garbage collection must spare; how many transactions run at once |
 //! | `oracle.rs`, `announcer.rs`, `placement_guard.rs`, `scratch.rs` | the traits that the layers above implement |
@@ -56,9 +56,7 @@ mod sequence;
 mod splits;
 
 mod buffer;
-mod emptied_list;
 mod lazy;
-mod reuse;
 mod state;
 
 mod load_control;

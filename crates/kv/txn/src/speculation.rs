@@ -29,8 +29,8 @@ use rpc::range::{LockWait, SequenceOptions};
 
 use self::replay::Replay;
 use crate::forward::ids::SpareId;
-use crate::state::Phase;
 use crate::state::observations::Observations;
+use crate::state::{Core, Phase};
 use crate::{
     CatalogTimestamp, ReadProtection, Transaction, TxnClient, TxnError, TxnOptions, TxnResult, UnusedTimestamp,
 };
@@ -76,12 +76,11 @@ impl TxnClient {
         let is_usable =
             |it: CatalogTimestamp| Some(it.catalog) == latest && !it.unsettled && self.shared.lease.covers(it.at);
         let (spare, protection) = self.take_id(unused, is_usable).await?;
-        let core = self.core(spare.id.get(), spare.id.timestamp(), options, |core| {
-            (*core.is_speculative.get_mut(), core.has_spare_id) = (true, true);
-            let wait = if is_interactive { LockWait::Block { timeout: None } } else { LockWait::NoWait };
-            core.state.get_mut().observations = Some(Box::new(Observations::new(spare, wait)));
-        });
-        Ok(Transaction::new(core, Some(protection)))
+        let mut core = Core::new(&self.shared, spare.id.get(), spare.id.timestamp(), options);
+        (*core.is_speculative.get_mut(), core.has_spare_id) = (true, true);
+        let wait = if is_interactive { LockWait::Block { timeout: None } } else { LockWait::NoWait };
+        core.state.get_mut().observations = Some(Box::new(Observations::new(spare, wait)));
+        Ok(Transaction::new(core.into(), Some(protection)))
     }
 }
 

@@ -18,14 +18,14 @@ mod schema;
 mod timestamps;
 pub(crate) mod vacancies;
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
-use env::sync::{CachePadded, Mutex};
+use env::sync::Mutex;
 use env::{FastPaths, PinnedCharge};
 use keyspace::{Key, Span, TableId, Timestamp, TxnId, system_span};
-use rpc::range::{LockMode, LockSpec, LockTableId, Mutation};
+use rpc::range::{LockMode, LockSpec, LockTableId};
 
 pub(crate) use self::locker::Reread;
 
@@ -67,15 +67,7 @@ pub(crate) struct Core {
     pub reads_for: Option<TxnId>,
     pub fast_paths: FastPaths,
     pub state: Mutex<State>,
-    /// The spares to which the core returns after its transaction, if it is reused.
-    pub home: Weak<CoreStack>,
-    /// The count of earlier transactions that have used the core.
-    pub generation: u64,
-    /// What all weak references to the core go through, so that one assignment ends them.
-    pub link: Arc<Mutex<Weak<Core>>>,
 }
-
-pub(crate) type CoreStack = CachePadded<Mutex<Vec<Arc<Core>>>>;
 
 pub(crate) struct State {
     pub timestamps: Timestamps,
@@ -99,8 +91,6 @@ pub(crate) struct State {
     pub has_read_undated: bool,
     /// Set while the transaction counts for load control.
     pub slot: Option<Slot>,
-    /// An empty list, whose memory the next commit uses.
-    pub spare_mutations: Vec<Mutation>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -112,10 +102,9 @@ pub(crate) enum Phase {
 }
 
 impl State {
-    fn new(buffer: Buffer, lock_memory: PinnedCharge) -> State {
-        let never = CatalogTimestamp { at: Timestamp::ZERO, catalog: Timestamp::ZERO, unsettled: true };
+    fn new(timestamp: CatalogTimestamp, buffer: Buffer, lock_memory: PinnedCharge) -> State {
         State {
-            timestamps: Timestamps::new(never),
+            timestamps: Timestamps::new(timestamp),
             commands: Commands::new(),
             buffer,
             owned: Owned::default(),
@@ -131,44 +120,7 @@ impl State {
             phase: Phase::Open,
             has_read_undated: false,
             slot: None,
-            spare_mutations: Vec::new(),
         }
-    }
-
-    /// Returns to [`State::new`], except for the timestamps, which [`Core::begin`] replaces. Short lists keep their memory.
-    fn clear(&mut self) {
-        let State {
-            timestamps: _,
-            commands,
-            buffer,
-            owned,
-            reads,
-            observations,
-            dependencies,
-            locks,
-            locker,
-            inserts,
-            schema,
-            constrained,
-            counters,
-            phase,
-            has_read_undated,
-            slot,
-            spare_mutations: _,
-        } = self;
-        *commands = Commands::new();
-        buffer.clear();
-        *owned = Owned::default();
-        reads.clear();
-        *observations = None;
-        dependencies.clear();
-        locks.clear();
-        locker.clear();
-        *inserts = Inserts::default();
-        *schema = Schema::default();
-        *constrained = None;
-        *counters = Counters::default();
-        (*phase, *has_read_undated, *slot) = (Phase::Open, false, None);
     }
 
     pub fn snapshot(&self) -> Snapshot {
@@ -240,53 +192,25 @@ impl State {
 }
 
 impl Core {
-    /// A core without a transaction; see [`Core::begin`].
-    pub fn new(client: &Arc<Client>, home: Weak<CoreStack>) -> Arc<Core> {
-        Arc::new(Core {
+    #[inline]
+    pub fn new(client: &Arc<Client>, id: TxnId, timestamp: CatalogTimestamp, options: TxnOptions) -> Core {
+        let TxnOptions { isolation, read_only, as_of, reads_for, lock_timeout, fast_paths } = options;
+        let mut state = State::new(timestamp, client.buffer(), client.pinned_memory.charge());
+        state.locker.timeout = lock_timeout;
+        state.buffer.set_fast_paths(&fast_paths);
+        Core {
             client: client.clone(),
-            id: TxnId::default(),
-            began_at: Timestamp::ZERO,
-            modes: Modes::new(Isolation::Serializable, true),
-            historic: false,
+            id,
+            began_at: id.start().max(timestamp.at),
+            modes: Modes::new(isolation, read_only || as_of.is_some()),
+            historic: as_of.is_some(),
             is_undated: false,
             is_speculative: AtomicBool::new(false),
             has_spare_id: false,
             settled: None,
-            reads_for: None,
-            fast_paths: FastPaths::ALWAYS_ON,
-            state: Mutex::new(State::new(client.buffer(), client.pinned_memory.charge())),
-            home,
-            generation: 0,
-            link: Arc::default(),
-        })
-    }
-
-    /// Gives a new or cleared core to a transaction.
-    pub fn begin(&mut self, id: TxnId, timestamp: CatalogTimestamp, options: TxnOptions) {
-        let TxnOptions { isolation, read_only, as_of, reads_for, lock_timeout, fast_paths } = options;
-        let state = self.state.get_mut();
-        state.timestamps = Timestamps::new(timestamp);
-        state.locker.timeout = lock_timeout;
-        state.buffer.set_fast_paths(&fast_paths);
-        (self.id, self.began_at) = (id, id.start().max(timestamp.at));
-        self.modes = Modes::new(isolation, read_only || as_of.is_some());
-        (self.historic, self.is_undated, self.has_spare_id, self.settled) = (as_of.is_some(), false, false, None);
-        (self.reads_for, self.fast_paths, *self.is_speculative.get_mut()) = (reads_for, fast_paths, false);
-    }
-
-    /// Does all that a drop would do, but leaves the core fit for [`Core::begin`].
-    pub fn clear(&mut self) {
-        self.unregister();
-        self.state.get_mut().clear();
-        self.generation += 1;
-    }
-
-    fn unregister(&mut self) {
-        if self.state.get_mut().locker.is_registered() {
-            self.client.lockers.remove(self.id);
-        }
-        if self.state.get_mut().inserts.is_registered {
-            self.client.inserters.lock().remove(&self.id);
+            reads_for,
+            fast_paths,
+            state: Mutex::new(state),
         }
     }
 
@@ -375,6 +299,12 @@ impl Core {
 
 impl Drop for Core {
     fn drop(&mut self) {
-        self.unregister();
+        let state = self.state.get_mut();
+        if state.locker.is_registered() {
+            self.client.lockers.remove(self.id);
+        }
+        if state.inserts.is_registered {
+            self.client.inserters.lock().remove(&self.id);
+        }
     }
 }

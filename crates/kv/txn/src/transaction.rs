@@ -9,7 +9,6 @@ use rpc::range::{LockMode, Waits};
 use crate::lock::release;
 use crate::readers::ReadProtection;
 use crate::registered_snapshot::RegisteredSnapshot;
-use crate::reuse::CoreHandle;
 use crate::state::{Core, Phase};
 use crate::{CatalogTimestamp, CommandId, Conflict, Isolation, SchemaGuard, Snapshot, TxnError, TxnResult, commit};
 
@@ -21,13 +20,13 @@ pub struct Savepoint(pub CommandId);
 /// commit rolls it back in the background. [`Reads`](crate::Reads), [`Locks`](crate::Locks) and
 /// [`BufferedWrites`](crate::BufferedWrites) do its work on rows.
 pub struct Transaction {
-    core: CoreHandle,
+    core: Arc<Core>,
     protection: Option<ReadProtection>,
 }
 
 impl Transaction {
     pub(crate) fn new(core: Arc<Core>, protection: Option<ReadProtection>) -> Transaction {
-        Transaction { core: CoreHandle::new(core), protection }
+        Transaction { core, protection }
     }
 
     /// Lets the GC threshold pass this transaction, for one that stays open only to own locks.

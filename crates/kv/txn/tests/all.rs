@@ -9,7 +9,6 @@ mod large;
 mod nested;
 mod orphaned_locks;
 mod parent_checks;
-mod reuse;
 mod shared_requests;
 mod span_sets;
 mod stories;

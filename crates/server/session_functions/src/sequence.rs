@@ -39,13 +39,13 @@ pub(crate) const CHANGES: &[Entry<Waiting<Functions>>] = &[
     // It has no `Effect`: a retry that repeats it only leaves a gap.
     waiting!("nextval_oid", |call; sequence: Oid| {
         if call.function.id != StoredExpr::IDENTITY_NEXTVAL {
-            call.session.authorize_nextval(call.ctx, sequence)?;
+            call.session.authorize_nextval(sequence)?;
         }
         call.session.nextval(call.ctx, sequence).await
     }),
     waiting!("nextval_in_bucket", |call; sequence: Oid, home: &Datum, count: i32, is_identity: bool| {
         if !is_identity {
-            call.session.authorize_nextval(call.ctx, sequence)?;
+            call.session.authorize_nextval(sequence)?;
         }
         let count = count.cast_unsigned();
         call.session.nextval_in_bucket(call.ctx, sequence, buckets::of(home, count), count).await
@@ -87,7 +87,7 @@ impl Functions {
             return None;
         }
         if function != StoredExpr::IDENTITY_NEXTVAL {
-            self.authorize_nextval(ctx, oid).ok()?;
+            self.authorize_nextval(oid).ok()?;
         }
         let (_, sequence) = find(&self.catalog, oid).ok()?;
         let statement = &mut *self.sequences.lock();
@@ -293,20 +293,12 @@ impl Functions {
         self.principal().require(&Securable::Relation(oid), one_of)
     }
 
-    fn authorize_nextval(&self, ctx: &Context, oid: Oid) -> SqlResult<()> {
+    fn authorize_nextval(&self, oid: Oid) -> SqlResult<()> {
         if self.sequences.lock().authorized.contains(&oid) {
             return Ok(());
         }
-        let role = self.state.role_oid();
-        if !ctx.fast_paths().is_enabled(FastPath::SequenceGrant)
-            || !self.state.sequences(|it| it.is_granted(&self.catalog, role, oid))
-        {
-            self.find_local(oid)?;
-            self.require_on_sequence(oid, Privileges::USAGE | Privileges::UPDATE)?;
-            self.state.sequences(|it| it.note_granted(&self.catalog, role, oid));
-        } else {
-            ctx.fast_paths().count(FastPath::SequenceGrant);
-        }
+        self.find_local(oid)?;
+        self.require_on_sequence(oid, Privileges::USAGE | Privileges::UPDATE)?;
         self.sequences.lock().authorized.push(oid);
         Ok(())
     }

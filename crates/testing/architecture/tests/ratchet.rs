@@ -7,7 +7,7 @@ use std::cmp::Reverse;
 use architecture::{members, method_counts};
 use env::FastPath;
 
-const FAST_PATHS: usize = 57;
+const FAST_PATHS: usize = 54;
 
 /// The five types with the most methods, in descending order.
 const LARGEST_TYPES: [(&str, usize); 5] = [

@@ -28,7 +28,6 @@ use self::backlog::Backlog;
 use self::emptied::EmptiedSpans;
 use self::run::{PackedVersion, Run};
 use self::tail::Tail;
-use crate::emptied_list::empty;
 use crate::scratch::Scratch;
 use crate::snapshot::Boundaries;
 use crate::{CommandId, TxnError, TxnResult};
@@ -162,23 +161,6 @@ impl Buffer {
             write_count: 0,
             insert_count: 0,
         }
-    }
-
-    /// Returns to [`Buffer::new`], except for what [`Buffer::set_fast_paths`] sets.
-    pub fn clear(&mut self) {
-        self.emptied = EmptiedSpans::default();
-        if self.write_count == 0 && self.is_empty() {
-            return;
-        }
-        self.keys.clear();
-        empty(&mut self.journal);
-        self.reserved.iter_mut().for_each(Reservation::clear);
-        *self = Buffer {
-            keys: std::mem::take(&mut self.keys),
-            journal: std::mem::take(&mut self.journal),
-            reserved: self.reserved.take(),
-            ..Buffer::new(self.limit_bytes, self.scratch.take(), None)
-        };
     }
 
     /// The buffer keeps the present mode, because a backlog relies on a constant threshold for tails.

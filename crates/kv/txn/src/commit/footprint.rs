@@ -2,17 +2,18 @@
 
 use std::ops::ControlFlow;
 
+use std::sync::Arc;
+
 use env::BoxFuture;
 use keyspace::{Key, Span};
 use rpc::leader::Backoff;
 
-use crate::reuse::CoreHandle;
 use crate::route::touched_ranges::{Footprint, TouchedRanges};
 use crate::state::Core;
 use crate::{CommandId, Transaction, TxnResult};
 
 /// Outlives [`Transaction::commit`], to tell what the commit has touched. It keeps the transaction's memory.
-pub struct CommitReport(CoreHandle);
+pub struct CommitReport(Arc<Core>);
 
 impl CommitReport {
     /// `None` unless the transaction has committed a write.
@@ -23,7 +24,7 @@ impl CommitReport {
 
 impl Transaction {
     pub fn commit_report(&self) -> CommitReport {
-        CommitReport(CoreHandle::new(self.core().clone()))
+        CommitReport(self.core().clone())
     }
 
     /// What a commit would touch now, according to this node's range cache. `None` if the transaction has no writes.

@@ -4,6 +4,7 @@
 //! session takes them on its behalf through a [`LockHandle`]. A session that wants to lock a table exclusively first
 //! enqueues the table's current users in this way.
 
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use env::BoxFuture;
@@ -12,7 +13,6 @@ use rpc::leader::Backoff;
 use rpc::range::{LockMode, LockSpec, LockWait, RangeBody, RangeReply, ReadOp, ReadReply};
 
 use crate::error::unexpected;
-use crate::reuse::WeakCore;
 use crate::route::Sent;
 use crate::state::{Core, Phase};
 use crate::{CommandId, Conflict, Isolation, Locks, TxnError, TxnResult};
@@ -31,7 +31,7 @@ pub enum Keep {
 
 /// A weak reference to a transaction, for inspecting it and taking locks on its behalf.
 #[derive(Clone)]
-pub struct LockHandle(WeakCore);
+pub struct LockHandle(Weak<Core>);
 
 impl<'t> Locks<'t> {
     /// Locks `key`, which is never written. Returns true if it had to wait.
@@ -96,7 +96,7 @@ impl<'t> Locks<'t> {
     }
 
     pub fn handle(self) -> LockHandle {
-        LockHandle(WeakCore::of(self.core()))
+        LockHandle(Arc::downgrade(self.core()))
     }
 }
 

@@ -17,8 +17,9 @@ impl TxnClient {
     pub fn begin_undated(&self, known: CatalogTimestamp, options: TxnOptions) -> Transaction {
         assert!(options.as_of.is_none(), "a historical read has its timestamp");
         let options = TxnOptions { read_only: true, ..options };
-        let core = self.core(TxnId(known.at.0 + 1), known, options, |core| core.is_undated = true);
-        Transaction::new(core, None)
+        let mut core = Core::new(&self.shared, TxnId(known.at.0 + 1), known, options);
+        core.is_undated = true;
+        Transaction::new(core.into(), None)
     }
 }
 

@@ -9,7 +9,6 @@
 use keyspace::{Span, Timestamp};
 
 use crate::CommandId;
-use crate::emptied_list::empty;
 
 /// The reads of further copies stay in the read set, which bounds their memory.
 const COPIES_MAX: usize = 1024;
@@ -47,10 +46,6 @@ impl QueryCopy {
 pub(crate) struct Copies(Vec<QueryCopy>);
 
 impl Copies {
-    pub fn clear(&mut self) {
-        empty(&mut self.0);
-    }
-
     pub fn list(&self) -> &[QueryCopy] {
         &self.0
     }

@@ -2,7 +2,6 @@
 
 use keyspace::{Span, Timestamp};
 
-use crate::emptied_list::empty;
 use crate::state::copies::Copies;
 use crate::{CommandId, Isolation};
 
@@ -23,15 +22,6 @@ pub(crate) struct Dependencies {
 }
 
 impl Dependencies {
-    pub fn clear(&mut self) {
-        let Dependencies { copies, replaced_tables, derived, pins, unrefreshed } = self;
-        copies.clear();
-        empty(replaced_tables);
-        empty(derived);
-        empty(pins);
-        empty(unrefreshed);
-    }
-
     pub fn pins(&self) -> &[(CommandId, Timestamp, Span)] {
         &self.pins
     }

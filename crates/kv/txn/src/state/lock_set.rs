@@ -18,7 +18,6 @@ use rpc::range::{LockMode, LockTableId, LockedKey};
 use smallvec::SmallVec;
 
 use crate::CommandId;
-use crate::emptied_list::empty;
 use crate::lazy::Lazy;
 use crate::state::vacancies::Vacancies;
 
@@ -182,32 +181,6 @@ pub(crate) struct WriteLock {
 }
 
 impl LockSet {
-    pub fn clear(&mut self) {
-        let LockSet {
-            keys,
-            packed,
-            last_packing,
-            journal,
-            requested_spans,
-            unanswered,
-            awaited,
-            awaited_tables,
-            reads_latest,
-            vacancies,
-            parents,
-        } = self;
-        keys.clear();
-        packed.reset();
-        empty(journal);
-        empty(requested_spans);
-        empty(unanswered);
-        awaited.reset();
-        awaited_tables.reset();
-        vacancies.clear();
-        parents.clear();
-        (*last_packing, *reads_latest) = (None, false);
-    }
-
     pub fn is_empty(&self) -> bool {
         self.len() == 0 && self.requested_spans.is_empty()
     }

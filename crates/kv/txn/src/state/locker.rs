@@ -54,25 +54,6 @@ impl Locker {
         }
     }
 
-    /// Returns to [`Locker::new`].
-    pub fn clear(&mut self) {
-        let Locker {
-            timeout,
-            pinned_table,
-            leased_since,
-            reread,
-            contended,
-            is_id_revealed,
-            unvalidated,
-            memory,
-            is_registered,
-        } = self;
-        (*timeout, *pinned_table, *leased_since, *reread, *contended) = (None, None, None, None, None);
-        (*is_id_revealed, *is_registered) = (false, false);
-        unvalidated.reset();
-        memory.set(0);
-    }
-
     /// Returns true the first time, when the caller must add the transaction to the client's list.
     pub fn register(&mut self) -> bool {
         !std::mem::replace(&mut self.is_registered, true)

@@ -8,8 +8,6 @@
 
 use keyspace::{Key, Span, TRACKED_KEY_BYTES_MAX};
 
-use crate::emptied_list::empty;
-
 /// The most spans that are kept exactly.
 pub(crate) const SPANS_MAX: usize = 4096;
 
@@ -49,13 +47,6 @@ pub(crate) struct ReadSet {
 }
 
 impl ReadSet {
-    pub fn clear(&mut self) {
-        let ReadSet { reads, statement, condense_at, untracked, provisional } = self;
-        empty(reads);
-        empty(untracked);
-        (*statement, *condense_at, *provisional) = (0, 0, None);
-    }
-
     pub fn is_empty(&self) -> bool {
         self.reads.is_empty() && self.provisional.as_ref().is_none_or(|reads| reads.is_empty())
     }

@@ -2,8 +2,6 @@
 
 use keyspace::{Span, Timestamp};
 
-use crate::emptied_list::empty;
-
 /// The most vacant spans that are remembered.
 const VACANCIES_MAX: usize = 32;
 
@@ -18,10 +16,6 @@ pub(crate) struct Vacancies {
 impl Vacancies {
     pub fn contains(&self, key: &[u8], at: Timestamp) -> bool {
         self.at == at && self.spans.iter().rev().any(|span| span.contains(key))
-    }
-
-    pub fn clear(&mut self) {
-        empty(&mut self.spans);
     }
 
     pub fn add(&mut self, span: Span, at: Timestamp) {

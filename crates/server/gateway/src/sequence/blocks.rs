@@ -1,9 +1,8 @@
 //! What a session remembers of sequences: values that it has allocated and not used yet, `currval` and `lastval`.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Weak};
+use std::collections::BTreeMap;
 
-use catalog::{Catalog, SequenceDescriptor};
+use catalog::SequenceDescriptor;
 use txn::{Allocation, SequenceState};
 use types::Oid;
 
@@ -22,9 +21,6 @@ pub struct SessionSequences {
     undo: Vec<EarlierCurrval>,
     /// The position in `undo` at which the running statement began.
     statement: usize,
-    /// Pairs of a role and a sequence for which `granting_catalog` allows `nextval`.
-    granted: BTreeSet<(Oid, Oid)>,
-    granting_catalog: Weak<Catalog>,
 }
 
 struct EarlierCurrval {
@@ -46,18 +42,6 @@ impl SessionSequences {
     /// Replaces the sequence that `lastval` reads, and returns the earlier one.
     pub fn replace_last(&mut self, sequence: Option<Oid>) -> Option<Oid> {
         std::mem::replace(&mut self.last.value, sequence)
-    }
-
-    /// True if an earlier statement has found that `catalog` allows the role to call `nextval`.
-    pub fn is_granted(&self, catalog: &Arc<Catalog>, role: Oid, sequence: Oid) -> bool {
-        std::ptr::eq(self.granting_catalog.as_ptr(), Arc::as_ptr(catalog)) && self.granted.contains(&(role, sequence))
-    }
-
-    pub fn note_granted(&mut self, catalog: &Arc<Catalog>, role: Oid, sequence: Oid) {
-        if !std::ptr::eq(self.granting_catalog.as_ptr(), Arc::as_ptr(catalog)) {
-            (self.granting_catalog, self.granted) = (Arc::downgrade(catalog), BTreeSet::new());
-        }
-        self.granted.insert((role, sequence));
     }
 
     pub fn note_nextval(&mut self, sequence: Oid, value: i64) {

@@ -1,14 +1,12 @@
 //! Parameter values as Bind brings them.
 //!
 //! Bind has no transaction. It reads the values under the catalog of the session's last statement, and cannot call a routine.
-//! The statement reads them again if its catalog is another one, or if the check of a domain needs a routine. Values of the
-//! common scalar types need neither a catalog nor a clock.
+//! The statement reads them again if its catalog is another one, or if the check of a domain needs a routine.
 
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use catalog::Catalog;
-use env::FastPath;
 use functions::PostponedChecks;
 use sqlstate::{SqlError, SqlResult};
 use types::{Datum, EvalContext, SqlType};
@@ -17,8 +15,6 @@ use super::SessionContext;
 
 const TEXT: i16 = 0;
 const BINARY: i16 = 1;
-
-const SPARE_VALUES_MAX: usize = 64;
 
 #[derive(Default)]
 pub struct BoundParameters {
@@ -37,14 +33,13 @@ pub struct ParameterInput {
 }
 
 impl BoundParameters {
-    /// Converts the parameters of a Bind message for the named statement. It may take `spare`, an empty vector, for them.
+    /// Converts the parameters of a Bind message for the named statement.
     pub fn read(
         session: &SessionContext,
         statement: &str,
         types: &[SqlType],
         params: &[Option<&[u8]>],
         formats: &[i16],
-        spare: &mut Vec<Datum>,
     ) -> SqlResult<BoundParameters> {
         let violation = |message| Err(SqlError::new(sqlstate::PROTOCOL_VIOLATION, message));
         let (given, required) = (params.len(), types.len());
@@ -58,14 +53,6 @@ impl BoundParameters {
         }
         if params.is_empty() {
             return Ok(BoundParameters::default());
-        }
-        if types.iter().enumerate().all(|(at, ty)| is_plain(*ty, format_of(formats, at)))
-            && session.state.settings(|settings| settings.active().client_encoding.is_identity())
-            && session.state.fast_paths.take(FastPath::PlainParameter)
-        {
-            let mut values = std::mem::take(spare);
-            read_plain(types, params, formats, &mut values)?;
-            return Ok(BoundParameters { values, input: None });
         }
         // The input of an array or a row runs the checks of the domains in it.
         if let Some(timeout) = session.state.active().statement_timeout {
@@ -85,14 +72,6 @@ impl BoundParameters {
             })
         });
         Ok(BoundParameters { values, input })
-    }
-
-    /// Leaves the emptied vector of the values in `spare`, if it is larger than that but not huge.
-    pub fn recycle(mut self, spare: &mut Vec<Datum>) {
-        if (spare.capacity() + 1..=SPARE_VALUES_MAX).contains(&self.values.capacity()) {
-            self.values.clear();
-            *spare = self.values;
-        }
     }
 
     pub fn bytes(&self) -> usize {
@@ -116,40 +95,6 @@ impl ParameterInput {
 
 fn format_of(formats: &[i16], at: usize) -> i16 {
     formats.get(at).or(formats.first()).copied().unwrap_or(TEXT)
-}
-
-/// True if the input function of the type depends on nothing but the client's encoding.
-fn is_plain(ty: SqlType, format: i16) -> bool {
-    use SqlType as T;
-    match ty.base() {
-        T::BOOL | T::INT2 | T::INT4 | T::INT8 | T::FLOAT4 | T::FLOAT8 | T::NUMERIC | T::OID => true,
-        T::TEXT | T::VARCHAR | T::BPCHAR | T::NAME | T::BYTEA | T::UUID | T::JSON | T::JSONB => true,
-        T::DATE | T::TIME | T::TIMETZ | T::TIMESTAMP | T::TIMESTAMPTZ | T::INTERVAL => format == BINARY,
-        _ => false,
-    }
-}
-
-/// Reads values of [plain](is_plain) types that are sent in UTF-8.
-fn read_plain(types: &[SqlType], params: &[Option<&[u8]>], formats: &[i16], values: &mut Vec<Datum>) -> SqlResult<()> {
-    values.reserve_exact(params.len());
-    for (at, (param, ty)) in params.iter().zip(types).enumerate() {
-        let format = format_of(formats, at);
-        values.push(match (*param, ty.base()) {
-            (None, _) => Datum::Null,
-            (Some(bytes), SqlType::INT4) if let Some(value) = small_integer(bytes, format) => Datum::Int4(value),
-            (Some(bytes), SqlType::INT8) if let Some(value) = small_integer(bytes, format) => Datum::Int8(value.into()),
-            (Some(bytes), _) => read_parameter(at, bytes, format, *ty, &EvalContext::detached())?,
-        });
-    }
-    Ok(())
-}
-
-/// The value of a text of one to nine digits.
-fn small_integer(bytes: &[u8], format: i16) -> Option<i32> {
-    if format != TEXT || !(1..=9).contains(&bytes.len()) {
-        return None;
-    }
-    bytes.iter().try_fold(0, |value, byte| byte.is_ascii_digit().then(|| value * 10 + i32::from(byte - b'0')))
 }
 
 fn read_all(
