@@ -270,6 +270,7 @@ fn totals_are_found_by_their_sums() {
         assert!(read(&text).contains("--totals"), "{text}");
         assert_eq!(read_with(text.as_bytes(), &skip, None), read(rows));
     }
+    assert!(read("a,b,c\nx,2024,10\ny,2024,25\n,2024,35\nz,2024,1\n").ends_with("z|2024|1"));
     let leading = "a,b,c\nAll regions,61,6\nx,10,1\ny,20,2\nz,31,3\n";
     assert!(read(leading).starts_with("line 2: it looks like a row of totals"), "{}", read(leading));
     for rows in

@@ -36,6 +36,8 @@ pub(crate) struct TotalsFinder {
     /// The line of the latest row, if only its numbers suggest totals or means, with the sums above it. That counts only at the end
     /// of the file, or before a row of means.
     unnamed: Option<(u64, Sums)>,
+    /// That row, and the row of means below it.
+    suspects: Vec<Record>,
     /// The line and the numbers of the first row, if it has a label.
     first: Option<(u64, Vec<Amount>)>,
 }
@@ -51,7 +53,11 @@ impl TotalsFinder {
         self.inner.extend(data.next().map(|totals| totals.line));
         let mut record = Some(record);
         self.held.extend(record.take_if(|_| is_totals || is_footer));
-        data.chain(record)
+        let unnamed = self.unnamed.as_ref().map(|(line, _)| *line);
+        let is_cleared = self.suspects.first().map(|first| first.line) != unnamed;
+        let cleared = if is_cleared { std::mem::take(&mut self.suspects) } else { Vec::new() };
+        self.suspects.extend(record.take_if(|_| unnamed.is_some()));
+        cleared.into_iter().chain(data).chain(record)
     }
 
     pub fn finish(mut self) -> Totals {
@@ -70,10 +76,10 @@ impl TotalsFinder {
         let has_sum = |sums: &Sums| sums.are_all(&amounts, 1) || sums.has_one(&amounts);
         let is_totals = layout.looks_like_totals(record)
             || record.cells.iter().any(is_label) && (has_sum(&self.of_group) || has_sum(&self.overall));
-        if !self.unnamed.as_ref().is_some_and(|(_, above)| above.has_mean(&amounts)) {
+        if !self.unnamed.as_ref().is_some_and(|(_, above)| self.suspects.len() == 1 && above.are_means(&amounts)) {
             let names_means = |cell: &Cell| WORDS_FOR_MEANS.iter().any(|it| cell.text.trim().eq_ignore_ascii_case(it));
             let is_summary = self.is_unnamed_totals(record, &amounts, layout)
-                || self.overall.has_mean(&amounts) && record.cells.iter().any(names_means);
+                || self.overall.are_means(&amounts) && record.cells.iter().any(names_means);
             self.unnamed = is_summary.then(|| (record.line, self.overall.clone()));
         }
         if self.overall.0.is_empty() && amounts.contains(&[None; 2]) {
@@ -147,13 +153,14 @@ impl Sums {
         self.terms(amounts).any(|terms| terms > 1)
     }
 
-    /// True if one number of the row is the mean of several, rounded to a tenth or finer.
-    fn has_mean(&self, amounts: &[Amount]) -> bool {
-        self.0.iter().zip(amounts).filter(|((_, count), _)| *count > 1).any(|((sums, count), amount)| {
-            let is_mean =
-                |(sum, it): (&f64, &Option<f64>)| it.is_some_and(|it| (it - sum / *count as f64).abs() <= 0.05);
-            sums.iter().zip(amount).any(is_mean)
-        })
+    /// True if the row has numbers, and each is the mean of several, rounded to a tenth or finer.
+    fn are_means(&self, amounts: &[Amount]) -> bool {
+        let numbers = self.0.iter().zip(amounts).filter(|(_, amount)| is_nonzero(amount));
+        let is_mean = |((sums, count), amount): (&([f64; 2], u64), &Amount)| {
+            let fits = |(sum, it): (&f64, &Option<f64>)| it.is_some_and(|it| (it - sum / *count as f64).abs() <= 0.05);
+            *count > 1 && sums.iter().zip(amount).any(fits)
+        };
+        numbers.map(is_mean).min().unwrap_or(false)
     }
 }
 
