@@ -157,8 +157,8 @@ async fn a_point_read() {
     .await;
     assert_eq!((cost.messages, cost.numbers), (1, 1));
     // The stub range allocates a future, the list of results and the list of rows. The coordinator allocates two
-    // futures, the list of reads and the list of values.
-    assert!(cost.allocations <= 3 + 4, "{}", cost.allocations);
+    // futures, the list of reads and the list of values. The transaction allocates its state and its read set.
+    assert!(cost.allocations <= 3 + 4 + 2, "{}", cost.allocations);
 }
 
 #[tokio::test(start_paused = true)]
@@ -178,11 +178,12 @@ async fn a_point_write() {
     assert_eq!((cost.messages, cost.numbers), (2, 1));
     // As above, plus one more future in the stub. The coordinator adds two futures and the list of mutations that is
     // sent.
-    assert!(cost.allocations <= 7 + 1 + 3, "{}", cost.allocations);
+    // The transaction allocates its state and four of its lists.
+    assert!(cost.allocations <= 7 + 1 + 3 + 5, "{}", cost.allocations);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_local_point_read_allocates_nothing() {
+async fn a_local_point_read_allocates_only_its_state_and_read_set() {
     let cost = cost(true, |client| async move {
         let txn = client.begin(TxnOptions::default()).await?;
         txn.begin_statement().await?;
@@ -195,7 +196,7 @@ async fn a_local_point_read_allocates_nothing() {
         txn.commit().await.map(drop)
     })
     .await;
-    assert_eq!((cost.messages, cost.numbers, cost.allocations), (0, 1, 0));
+    assert_eq!((cost.messages, cost.numbers, cost.allocations), (0, 1, 2));
 }
 
 #[tokio::test(start_paused = true)]
@@ -208,7 +209,7 @@ async fn an_undated_read_fetches_no_timestamp() {
         txn.commit().await.map(drop)
     })
     .await;
-    assert_eq!((cost.messages, cost.numbers, cost.allocations), (0, 0, 0));
+    assert_eq!((cost.messages, cost.numbers, cost.allocations), (0, 0, 1));
 }
 
 #[tokio::test(start_paused = true)]
@@ -224,5 +225,6 @@ async fn a_local_update_sends_no_request() {
     .await;
     assert_eq!((cost.messages, cost.numbers), (0, 1));
     // The stub range allocates a future. So does the coordinator.
-    assert!(cost.allocations <= 1 + 1, "{}", cost.allocations);
+    // The other allocations are the transaction's state and its lists.
+    assert!(cost.allocations <= 1 + 1 + 8, "{}", cost.allocations);
 }

@@ -160,7 +160,14 @@ impl Session {
             check_in_failed_block(&named.prepared)?;
         }
         context.portals.check_unused(portal)?;
-        let values = BoundParameters::read(context, statement, named.param_types(), bind.params, bind.param_formats);
+        let values = BoundParameters::read(
+            context,
+            statement,
+            named.param_types(),
+            bind.params,
+            bind.param_formats,
+            &mut self.spare_values,
+        );
         let progress = match values {
             Ok(values) => Progress::Bound(values),
             Err(error) if error.state() == sqlstate::PROTOCOL_VIOLATION => return Err(error),
@@ -235,6 +242,7 @@ impl Session {
                 };
                 self.run(request, &mut results, placement).await?
             };
+            params.recycle(&mut self.spare_values);
             let Some(mut stored) = stored else { return Ok(()) };
             stored.fetch(rows_max, &self.context.eval_scope().eval(), out).await?;
             self.context.portals.with(name, |portal| portal.progress = Progress::Stored(stored));

@@ -52,7 +52,8 @@ impl Session {
         let cx = self.statement_context(Placement::default());
         let statement = NamedStatement::new(&cx, prepared, false).await?;
         drop(cx);
-        let params = BoundParameters::read(&self.context, "", statement.param_types(), args, formats)?;
+        let params =
+            BoundParameters::read(&self.context, "", statement.param_types(), args, formats, &mut self.spare_values)?;
         let placement = Placement { is_alone: !self.context.has_block(), commits: true, in_message: false };
         self.run(Request::bound(&statement.prepared, &params, None), &mut ResultWriter::new(out, false), placement)
             .await

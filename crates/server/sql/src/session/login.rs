@@ -76,6 +76,7 @@ impl Session {
                 execute_follows: false,
                 cancel_key,
                 tag: String::new(),
+                spare_values: Vec::new(),
             };
             if !startup.is_job {
                 check_connection_limits(server, role, found).await.map_err(fatal)?;

@@ -49,6 +49,8 @@ pub struct Session {
     cancel_key: u32,
     /// Reused for the tag of each CommandComplete.
     tag: String,
+    /// Reused for the values of each Bind.
+    spare_values: Vec<types::Datum>,
 }
 
 /// The values that the client has been sent in ParameterStatus messages.

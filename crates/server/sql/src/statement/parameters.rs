@@ -16,6 +16,8 @@ use super::SessionContext;
 const TEXT: i16 = 0;
 const BINARY: i16 = 1;
 
+const SPARE_VALUES_MAX: usize = 64;
+
 #[derive(Default)]
 pub struct BoundParameters {
     pub values: Vec<Datum>,
@@ -33,13 +35,14 @@ pub struct ParameterInput {
 }
 
 impl BoundParameters {
-    /// Converts the parameters of a Bind message for the named statement.
+    /// Converts the parameters of a Bind message for the named statement. It may take `spare`, an empty vector, for them.
     pub fn read(
         session: &SessionContext,
         statement: &str,
         types: &[SqlType],
         params: &[Option<&[u8]>],
         formats: &[i16],
+        spare: &mut Vec<Datum>,
     ) -> SqlResult<BoundParameters> {
         let violation = |message| Err(SqlError::new(sqlstate::PROTOCOL_VIOLATION, message));
         let (given, required) = (params.len(), types.len());
@@ -60,7 +63,7 @@ impl BoundParameters {
             session.state.cancel.set_deadline(env.now() + timeout, env);
         }
         let catalog = session.catalog.current();
-        let (values, checks) = read_all(session, &catalog, types, params, formats)?;
+        let (values, checks) = read_all(session, &catalog, types, params, formats, std::mem::take(spare))?;
         let needs_catalog = |ty: &SqlType| ty.user_id().is_some() || ty.element().unwrap_or(*ty).is_reg();
         let input = types.iter().any(needs_catalog).then(|| {
             let checked_under = if checks.is_empty() { Arc::downgrade(&catalog) } else { Weak::new() };
@@ -72,6 +75,14 @@ impl BoundParameters {
             })
         });
         Ok(BoundParameters { values, input })
+    }
+
+    /// Leaves the emptied vector of the values in `spare`, if it is larger than that but not huge.
+    pub fn recycle(mut self, spare: &mut Vec<Datum>) {
+        if (spare.capacity() + 1..=SPARE_VALUES_MAX).contains(&self.values.capacity()) {
+            self.values.clear();
+            *spare = self.values;
+        }
     }
 
     pub fn bytes(&self) -> usize {
@@ -89,7 +100,7 @@ impl ParameterInput {
     /// The values under `catalog`, with the checks that they have yet to pass.
     pub fn read(&self, session: &SessionContext, catalog: &Arc<Catalog>) -> SqlResult<(Vec<Datum>, PostponedChecks)> {
         let params: Vec<Option<&[u8]>> = self.params.iter().map(Option::as_deref).collect();
-        read_all(session, catalog, &self.types, &params, &self.formats)
+        read_all(session, catalog, &self.types, &params, &self.formats, Vec::new())
     }
 }
 
@@ -103,6 +114,7 @@ fn read_all(
     types: &[SqlType],
     params: &[Option<&[u8]>],
     formats: &[i16],
+    mut values: Vec<Datum>,
 ) -> SqlResult<(Vec<Datum>, PostponedChecks)> {
     let scope = session.eval_scope_under(catalog.clone(), session.server.now_micros());
     let read = |at: usize| match params[at] {
@@ -110,7 +122,8 @@ fn read_all(
         None => scope.eval().check_domain(Datum::Null, types[at]),
     };
     let mut checks = PostponedChecks::default();
-    let values = checks.collect(|| (0..params.len()).map(read).collect::<SqlResult<_>>())?;
+    values.reserve_exact(params.len());
+    checks.collect(|| (0..params.len()).try_for_each(|at| read(at).map(|value| values.push(value))))?;
     Ok((values, checks))
 }
 
