@@ -195,7 +195,11 @@ export function read(name, fields = {}, maxAgeMs = 0) {
  */
 export async function view(name, queryid) {
   // The statistics of statements and tenants can be megabytes, and the sizes of branches are measured.
-  const { rows } = await read("view", { name, queryid }, ["statements", "tenants", "branches"].includes(name) ? 3000 : 0);
+  const { rows } = await read(
+    "view",
+    { name, queryid },
+    ["statements", "tenants", "branches"].includes(name) ? 3000 : 0,
+  );
   return /** @type {Views[Name][]} */ (rows);
 }
 

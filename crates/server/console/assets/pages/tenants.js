@@ -14,7 +14,8 @@ export async function tenants(context) {
   const all = await view("tenants");
   return () => {
     const rows = all.filter((it) => matches(context, it.tenant, it.database));
-    const none = all.length > 0 ? "No tenant matches." : "No database has tenants. CALL cairn.set_tenant_table() declares them.";
+    const none =
+      all.length > 0 ? "No tenant matches." : "No database has tenants. CALL cairn.set_tenant_table() declares them.";
     return {
       title: "Tenants",
       controls: searchBox(context, "Filter by tenant or database"),
