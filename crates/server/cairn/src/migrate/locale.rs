@@ -83,13 +83,14 @@ pub async fn differences(source: &Peer, target: &Peer) -> Result<Vec<Difference>
     let is_ascii = is_c(if locale.name.is_empty() { &locale.ctype } else { &locale.name });
     let letters = [is_ascii, target.value("SELECT upper('é') = 'é'").await? == "t"]
         .map(|is_ascii| format!("upper, lower and ILIKE know {} letters", if is_ascii { "only ASCII" } else { "all" }));
+    let extensions_know_only_ascii = is_ascii || is_c(&locale.ctype);
     let orders = [locale, in_cairn].map(|it| format!("text is sorted by {}", it.order()));
     let differing = [(COLLATION, orders), (CTYPE, letters)].into_iter().filter(|(_, [ours, theirs])| ours != theirs);
     let difference = |(subject, [wanted, present]): (&str, [String; 2])| {
         Difference::of_property(subject.to_owned(), Some(wanted), Some(present))
     };
     let mut differences: Vec<Difference> = differing.map(difference).collect();
-    if is_ascii {
+    if extensions_know_only_ascii {
         let query = "SELECT extname FROM pg_extension WHERE extname IN ('citext', 'pg_trgm') ORDER BY 1";
         for [name] in source.rows(query).await? {
             let [wanted, present] = ["only ASCII", "all"].map(|letters| format!("it knows {letters} letters"));
