@@ -171,6 +171,7 @@ fn several_rows_of_units_need_the_same_flag() {
     let text = b"name,weight\n,kg\nsaw,heavy\naxe,2\n";
     assert!(read(text).starts_with("line 2: it looks like a row of units"));
     assert_eq!(read_with(text, &with(Treatment::Skip), None), "name text|weight text\nsaw|heavy\naxe|2");
+    assert!(read("code\nA\nB\nC\nD\nE\nF\n7\n").starts_with("code text\nA\n"));
     assert!(read("code\nA\nB\n7\n").starts_with("code text\nA\n"));
     assert!(read("name,size\nshirt,S\nshirt,M\nshoe,42\nboot,43\n").starts_with("name text|size text\nshirt|S\n"));
     assert!(read("year,people,growth\n,1000,%\n2020,5300,1.5\n2021,5400,3.1\n").contains("--units"));

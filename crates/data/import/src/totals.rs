@@ -33,12 +33,12 @@ pub(crate) struct TotalsFinder {
     /// Of all rows, and of those since the previous totals.
     overall: Sums,
     of_group: Sums,
-    /// The line of the latest row, if only its numbers suggest totals or means, with the sums above it. That counts only at the end
-    /// of the file, or before a row of means.
+    /// The line of the latest row and the sums of the rows above it, if only its amounts suggest totals or means. Such a row counts
+    /// as totals only if it ends the file, or if one row of means follows it there.
     unnamed: Option<(u64, Sums)>,
     /// That row, and the row of means below it.
     suspects: Vec<Record>,
-    /// The line and the numbers of the first row, if it has a label.
+    /// The line and the amounts of the first row, if it has a label.
     first: Option<(u64, Vec<Amount>)>,
 }
 
@@ -61,7 +61,7 @@ impl TotalsFinder {
     }
 
     pub fn finish(mut self) -> Totals {
-        // The sums include the first row, so they are twice its numbers if it has the totals of the others.
+        // The sums include the first row. If that row has the totals of the others, each sum is twice its amount.
         let doubled = |amounts: &[Amount]| Vec::from_iter(amounts.iter().map(|it| it.map(|it| Some(it? * 2.0))));
         let leading = self.first.filter(|(_, amounts)| is_large(amounts) && self.overall.are_all(&doubled(amounts), 4));
         self.inner.extend(leading.map(|(line, _)| line));
