@@ -10,7 +10,7 @@ use crate::{CatalogTimestamp, Reads, Transaction, TxnClient, TxnError, TxnOption
 
 impl TxnClient {
     /// Begins a read-only transaction without a request to the oracle. It can read one key once, without a lock. Any other read
-    /// fails with [`TxnError::NeedsTimestamp`].
+    /// fails with [`TxnError::NeedsTimestamp`], unless [`Reads::disregard_undated_read`] has allowed it.
     ///
     /// `known` was issued at any earlier time, and only selects the catalog. The caller may use the row only if that catalog is
     /// still the latest one after the read. The transaction's id is not unique.
